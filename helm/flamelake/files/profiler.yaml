@@ -18,7 +18,7 @@ processors:
     filter: {node_from_env_var: NODE_NAME}
     pod_association: [{sources: [{from: resource_attribute, name: container.id}]}]
     extract:
-      metadata: [service.name, service.version, k8s.namespace.name, k8s.pod.name, k8s.container.name, k8s.node.name, container.id]
+      metadata: [service.name, service.version, k8s.namespace.name, k8s.pod.name, k8s.container.name, k8s.node.name, k8s.job.name, container.id]
       # For the name of the service, a later rule replaces an earlier one. templates/_alloy.tpl has the same order.
       labels:
         - {from: pod, key: resource.opentelemetry.io/service.name, tag_name: service.name}

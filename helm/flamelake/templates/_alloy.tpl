@@ -71,6 +71,7 @@ discovery.relabel "pods" {
   {{- include "flamelake.alloyRule" (dict "to" "pod" "from" (list (print $pod "_name"))) }}
   {{- include "flamelake.alloyRule" (dict "to" "container" "from" (list (print $pod "_container_name"))) }}
   {{- include "flamelake.alloyRule" (dict "to" "node" "from" (list (print $pod "_node_name"))) }}
+  {{- include "flamelake.alloyRule" (dict "to" "k8s_job_name" "from" (list (print $pod "_controller_kind") (print $pod "_controller_name")) "regex" "Job;(.+)") }}
   {{- range list "service_repository" "service_git_ref" "service_root_path" }}
   {{- include "flamelake.alloyRule" (dict "to" . "from" (list (print $pod "_annotation_profiles_grafana_com_" .))) }}
   {{- end }}

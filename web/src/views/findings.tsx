@@ -2,12 +2,13 @@
 
 import { useState, type ReactNode } from 'react';
 import { filterNames } from '../data/filter';
-import { releasesOf, type FindingList } from '../data/findings';
+import { harmOf, releasesOf, type Finding, type FindingList } from '../data/findings';
 import type { StartFindings } from '../data/start-findings';
 import { usePage } from '../data/state';
 import { momentText } from '../data/time';
 import { formatCount } from '../data/units';
 import { useQuery } from '../data/use-query';
+import { CauseRow, type Cause } from '../ui/cause-row';
 import { FindingRow } from '../ui/finding-row';
 import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
@@ -42,9 +43,12 @@ function FindingRows({ findings }: { findings: StartFindings }) {
   const search = state.find.trim();
   const what = state.findings === 'all' ? 'findings' : 'open findings';
   const listed = filterRows(findings.all, search);
-  const rows = listed.map((finding, i) => (
-    <FindingRow key={`${finding.tenant} ${finding.id || i}`} finding={finding} />
-  ));
+  const isFolded = (finding: Finding) => Boolean(finding.is_part_of_stall) && !search && state.findings === 'open';
+  const stalled = listed.filter(isFolded);
+  const rows = listed
+    .filter((finding) => !isFolded(finding))
+    .map((finding, i) => <FindingRow key={`${finding.tenant} ${finding.id || i}`} finding={finding} />);
+  if (stalled.length) rows.splice(listed.filter(harmOf).length, 0, <StallRow key="stall" silences={stalled} />);
 
   const count = countText(search ? rows.length : findings.total, what, search);
   const until = list?.checked.until_ms ? `Checked up to ${momentText(list.checked.until_ms, now)}.` : '';
@@ -63,6 +67,22 @@ function FindingRows({ findings }: { findings: StartFindings }) {
       <Notes notes={[...(list?.notes ?? []), ...(markList?.notes ?? [])]} />
     </Card>
   );
+}
+
+/** Stands for the services that have fallen silent together. It leads to the history, which lists each of them. */
+function StallRow({ silences }: { silences: Finding[] }) {
+  const { state, now } = usePage();
+  const cause: Cause = {
+    kind: 'Incident',
+    isFault: true,
+    service: `${formatCount(silences.length)} services`,
+    qualifiers: [],
+    function: '',
+    change: 'No profiles',
+    time: `since ${momentText(Math.max(...silences.map(({ since_ms: since }) => since)), now)}`,
+    chart: null,
+  };
+  return <CauseRow cause={cause} to={{ ...state, findings: 'all' }} className="incident open" />;
 }
 
 function Releases() {

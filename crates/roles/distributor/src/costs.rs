@@ -1,9 +1,10 @@
 //! Tracks the cost of each service: profiles, bytes, samples and decoding time. The totals cover this process since its start.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use flamelake_model::{TenantId, TenantLives};
+use flamelake_runtime::clock::SharedClock;
 use flamelake_wire::pushes::ServiceIngestionTotals;
 
 use crate::per_tenant::PerTenant;
@@ -15,6 +16,7 @@ const OTHER: &str = "other";
 /// The costs of all services, by tenant.
 #[derive(Debug)]
 pub(crate) struct Costs {
+    clock: SharedClock,
     /// The entries by service name.
     tenants: PerTenant<HashMap<String, Entry, foldhash::fast::RandomState>>,
 }
@@ -25,11 +27,12 @@ struct Entry {
     totals: ServiceIngestionTotals,
     /// Whether a delete may have removed all profiles of the service since its last push.
     is_hidden: bool,
+    last_push_ms: i64,
 }
 
 impl Costs {
-    pub(crate) fn new(lives: TenantLives) -> Self {
-        Self { tenants: PerTenant::new(lives) }
+    pub(crate) fn new(clock: SharedClock, lives: TenantLives) -> Self {
+        Self { clock, tenants: PerTenant::new(lives) }
     }
 
     pub(crate) fn add(&self, tenant: &TenantId, service: &str, bytes: u64, samples: u64, took: Duration) {
@@ -39,12 +42,21 @@ impl Costs {
         if !services.contains_key(name) {
             services.insert(name.to_owned(), Entry::default());
         }
-        let Some(Entry { totals: cost, is_hidden }) = services.get_mut(name) else { return };
+        let Some(Entry { totals: cost, is_hidden, last_push_ms }) = services.get_mut(name) else { return };
         *is_hidden = false;
+        *last_push_ms = self.clock.unix_nanos() / 1_000_000;
         cost.profiles += 1;
         cost.bytes += bytes;
         cost.samples += samples;
         cost.decode_seconds += took.as_secs_f64();
+    }
+
+    /// Returns the time at which each service last pushed a profile that was accepted.
+    pub(crate) fn list_last_pushes(&self, tenant: &TenantId) -> BTreeMap<String, i64> {
+        let Some(services) = self.tenants.get(tenant) else { return BTreeMap::new() };
+        let services = services.lock();
+        let shown = services.iter().filter(|(_, entry)| !entry.is_hidden);
+        shown.map(|(name, entry)| (name.clone(), entry.last_push_ms)).collect()
     }
 
     /// Hides services until they push again. Their totals stay, because most deletes remove only a part of a service.
@@ -87,7 +99,7 @@ mod tests {
 
     #[test]
     fn the_costliest_come_first_and_services_are_bounded() {
-        let costs = Costs::new(TenantLives::default());
+        let costs = Costs::new(flamelake_runtime::clock::SystemClock::shared(), TenantLives::default());
         let tenant = TenantId::parse("a").unwrap();
         costs.add(&tenant, "small", 1, 1, Duration::from_millis(500));
         costs.add(&tenant, "large", 5, 2, Duration::ZERO);

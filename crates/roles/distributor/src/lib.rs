@@ -10,6 +10,7 @@ mod rpc;
 mod otlp;
 mod http;
 mod reports;
+mod arrivals;
 mod deletes;
 mod cardinality;
 mod file;
@@ -44,6 +45,7 @@ mod metrics;
 mod refusals;
 mod error;
 
+pub use arrivals::read_arrivals;
 pub use batch::PushBatch;
 pub use config::DistributorConfig;
 pub use deletes::PushStatisticsEraser;

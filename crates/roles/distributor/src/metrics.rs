@@ -138,7 +138,7 @@ impl Metrics {
         let own = Registry::new();
         let metrics = Self {
             counters: Counters::register(&own),
-            costs: Arc::new(Costs::new(refusals.lives.clone())),
+            costs: Arc::new(Costs::new(Arc::clone(&refusals.clock), refusals.lives.clone())),
             tenants: Arc::default(),
             tenants_max,
             usage_groups: Arc::default(),

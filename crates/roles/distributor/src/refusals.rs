@@ -37,7 +37,7 @@ pub(crate) struct DiscardReport<'a> {
 
 pub(crate) type Refusal = pushes::Refusal<DiscardReason>;
 
-fn find_outcome(refusal: &Refusal) -> Outcome {
+pub(crate) fn find_outcome(refusal: &Refusal) -> Outcome {
     match refusal.reason {
         _ if refusal.profiles == 0 => Outcome::Stored,
         // `PartlyLeftOut` means that the decoder skipped a part of an uploaded file. Its bytes are counted only if none of the file was
@@ -53,7 +53,7 @@ fn find_outcome(refusal: &Refusal) -> Outcome {
 
 /// The recent refusals of all tenants.
 pub(crate) struct Refusals {
-    clock: SharedClock,
+    pub(crate) clock: SharedClock,
     tenants: Mutex<RecentTenants>,
     pub(crate) lives: TenantLives,
     pub(crate) meter: Arc<UsageMeter>,

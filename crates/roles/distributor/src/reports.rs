@@ -33,6 +33,7 @@ pub(crate) enum Inquiry {
     Discarded,
     Costs,
     Cardinality,
+    Arrivals,
     /// Takes the services that the selector of a delete can match out of the reports.
     Erase {
         selector: String,
@@ -55,6 +56,9 @@ impl ClusterBroadcastHandler for Distributor {
                 tenants.map(|tenant| self.metrics.costs.for_tenant(&tenant)),
             )),
             Inquiry::Cardinality => encode_cluster_message_as_json(&Vec::from_iter(tenants.map(sample))),
+            Inquiry::Arrivals => {
+                encode_cluster_message_as_json(&Vec::from_iter(tenants.map(|tenant| self.list_arrivals(&tenant))))
+            }
             Inquiry::Erase { selector } => {
                 let selector = Selector::parse(&selector)?;
                 tenants.for_each(|tenant| self.erase_from_reports(&tenant, &selector));

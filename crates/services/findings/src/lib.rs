@@ -19,4 +19,4 @@ pub use self::config::FindingsConfig;
 pub use self::error::FindingsConfigError;
 pub use self::service::check::minute::MinuteCheck;
 pub use self::service::keep::store::FindingStore;
-pub use self::service::{FindingsService, FindingsServiceDeps, ListTenantsFn, ShouldCheckTenantFn};
+pub use self::service::{FindingsService, FindingsServiceDeps, ListTenantsFn, ReadArrivalsFn, ShouldCheckTenantFn};

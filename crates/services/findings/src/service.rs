@@ -17,6 +17,7 @@ use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_readings::money::Prices;
 use flamelake_runtime::clock::SharedClock;
+use flamelake_wire::pushes::Arrivals;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use prometheus::Registry;
@@ -42,6 +43,9 @@ pub type ShouldCheckTenantFn = Arc<dyn Fn(&TenantId) -> bool + Send + Sync>;
 /// A callback that returns some tenants.
 pub type ListTenantsFn = Arc<dyn Fn() -> BoxFuture<'static, BTreeSet<TenantId>> + Send + Sync>;
 
+/// A callback that returns what the distributors have received from a tenant.
+pub type ReadArrivalsFn = Arc<dyn Fn(TenantId) -> BoxFuture<'static, Arrivals> + Send + Sync>;
+
 /// The dependencies of [`FindingsService`].
 #[derive(Clone)]
 pub struct FindingsServiceDeps {
@@ -51,6 +55,8 @@ pub struct FindingsServiceDeps {
     pub incidents: MinuteCheck,
     /// Lists the tenants whose newest profiles are not in blocks yet. A new tenant has no folder in the bucket before that.
     pub list_unflushed_tenants: ListTenantsFn,
+    /// Tells a service that is silent from one whose profiles are late or refused.
+    pub read_arrivals: ReadArrivalsFn,
     /// The bucket that stores findings and releases.
     pub bucket: Bucket,
     /// Provides each tenant's settings for findings: whether they are enabled, the version labels, the prices and the retention.
@@ -78,6 +84,7 @@ impl fmt::Debug for FindingsServiceDeps {
 pub struct FindingsService {
     pub(crate) deps: FindingsServiceDeps,
     pub(crate) interval: Duration,
+    pub(crate) started_ms: i64,
     pub(crate) store: FindingStore,
     pub(crate) metrics: Metrics,
     prometheus: Option<Prometheus>,
@@ -94,6 +101,7 @@ impl FindingsService {
     pub fn new(config: &FindingsConfig, deps: FindingsServiceDeps) -> Result<Self, FindingsConfigError> {
         Ok(Self {
             interval: config.interval,
+            started_ms: deps.clock.unix_nanos() / 1_000_000,
             store: FindingStore::new(deps.bucket.clone(), Arc::clone(&deps.clock)),
             metrics: Metrics::register(&deps.registry).started_at_zero(),
             prometheus: Prometheus::new(config)?,

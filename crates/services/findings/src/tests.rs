@@ -36,6 +36,7 @@ use flamelake_model::{
 use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_testkit::FakeClock;
+use flamelake_wire::pushes::Arrivals;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use prometheus::Registry;
@@ -100,6 +101,7 @@ impl ProfileQueryRunner for EmptyQuerier {
 struct ScriptedFinder {
     troubles: Mutex<BTreeMap<TenantId, Vec<Fault>>>,
     is_failing: AtomicBool,
+    is_stalled: AtomicBool,
     searches: AtomicUsize,
     /// While a test holds this lock, no check of the tenant `shop` ends.
     brake: tokio::sync::Mutex<()>,
@@ -113,7 +115,8 @@ impl CheckMinute for ScriptedFinder {
         if task.tenant.as_str() == "shop" {
             drop(self.brake.lock().await);
         }
-        let mut found = TenantVerdicts { services: 300, ..TenantVerdicts::default() };
+        let is_stalled = self.is_stalled.load(Ordering::Relaxed);
+        let mut found = TenantVerdicts { services: 300, is_stalled, ..TenantVerdicts::default() };
         if self.is_failing.load(Ordering::Relaxed) {
             found.failures.insert("cart".to_owned(), "down".to_owned());
             return Ok(found);
@@ -156,6 +159,7 @@ impl World {
             list_unflushed_tenants: Arc::new(move || {
                 Box::pin(std::future::ready(finder.troubles.lock().keys().cloned().collect()))
             }),
+            read_arrivals: Arc::new(|_| Box::pin(std::future::ready(Arrivals::default()))),
             querier: Arc::clone(&self.querier) as Arc<dyn ProfileQueryRunner>,
             bucket: self.bucket.clone(),
             limits: Arc::new(Arc::new(limits)),

@@ -113,10 +113,12 @@ impl QueryApi {
                 "an overview requires exactly one service: select it with service_name=\"NAME\"",
             )
         })?;
+        let mut listening_since_ms = None;
         match findings.read_service(&request.tenants, &overview.service).await {
             Ok(found) => {
                 overview.findings = found.open_findings;
                 overview.releases = found.newest_releases;
+                listening_since_ms = found.listening_since_ms;
             }
             Err(error) => {
                 let text = format!("The findings could not be read: {}.", error.message);
@@ -130,7 +132,10 @@ impl QueryApi {
         let sections = Box::pin(read_sections(&sources.kinds)).await?;
 
         let recent = Box::pin(self.list_overview_sources(request, &self.select_history(request, &selection))).await?;
-        let verdicts = Box::pin(add_leads(&mut overview, &recent.kinds, &sources.kinds, &sections)).await?;
+        let until_ms = recent.kinds.first().map_or(end, KindProfiles::find_end_ms);
+        let records = &Records::default();
+        let look = Look { kinds: &recent.kinds, records, until_ms, lasting: RECENT, listening_since_ms };
+        let verdicts = Box::pin(add_leads(&mut overview, look, &sources.kinds, &sections)).await?;
 
         let mut endpoints = Vec::new();
         let mut pods = Vec::new();
@@ -211,16 +216,14 @@ async fn read_sections<'a>(sources: &[KindProfiles<'a>]) -> Result<Vec<Section<'
     Ok(sections)
 }
 
-/// Adds the leads to an overview, and returns their verdicts. `recent` are the kinds of measurement of the last hours, and `kinds` and
+/// Adds the leads to an overview, and returns their verdicts. `look` has the kinds of measurement of the last hours, and `kinds` and
 /// `sections` those of the range.
 async fn add_leads<'a>(
     overview: &mut ServiceOverviewResponse,
-    recent: &[KindProfiles<'a>],
+    look: Look<'a, '_>,
     kinds: &[KindProfiles<'a>],
     sections: &[Section<'a>],
 ) -> Result<Vec<Verdict>, StatusError> {
-    let until_ms = recent.first().map_or(overview.until_ms, KindProfiles::find_end_ms);
-    let look = Look { kinds: recent, records: &Records::default(), until_ms, lasting: RECENT };
     let mut found = Box::pin(look.detect(&|_| true)).await?;
     for section in sections {
         let outcome = Box::pin(past::add_ended(section, kinds, &mut found)).await;
@@ -229,7 +232,7 @@ async fn add_leads<'a>(
     let verdicts = rank_verdicts(std::mem::take(&mut found.verdicts), &overview.releases);
     for verdict in &verdicts {
         if !verdict.is_told_by(&overview.findings) {
-            match Box::pin(write_lead(if verdict.is_ongoing { recent } else { kinds }, verdict)).await {
+            match Box::pin(write_lead(if verdict.is_ongoing { look.kinds } else { kinds }, verdict)).await {
                 Ok(lead) => {
                     let finding = verdict.find_incident(&overview.findings).map(|it| it.id.clone()).unwrap_or_default();
                     overview.leads.push(Lead { finding, ..lead });

@@ -118,6 +118,9 @@ pub struct Finding {
     /// For an incident or for restarts, the measurement before and during the trouble.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub chart: Option<FindingChart>,
+    /// Whether this is the silence of one service in a tenant whose services have all fallen silent. The cause is then a common one.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_part_of_stall: bool,
     /// The ids of the incidents that this finding explains. They are not listed themselves.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub replaces: Vec<String>,
@@ -287,6 +290,9 @@ pub struct FindingScanProgress {
     pub enabled: bool,
     /// The end of the newest profiles that were checked, or `None` before the first check.
     pub until_ms: Option<i64>,
+    /// When the server last restarted, or refused pushes for a limit of the tenant. Earlier gaps in profiles are not incidents.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub listening_since_ms: Option<i64>,
     /// Number of services that are checked for incidents every minute. It is 0 before the first check, and in an idle tenant.
     pub services_for_incidents: usize,
     /// Number of services in `services_for_incidents` whose last check failed.
@@ -400,4 +406,6 @@ pub struct FindingsOverview {
     pub open_findings: Vec<Finding>,
     /// The service's newest releases that were compared with a previous version.
     pub newest_releases: Vec<Release>,
+    /// The last time at which the server is known to have missed or refused profiles. Earlier gaps are not blamed on the service.
+    pub listening_since_ms: Option<i64>,
 }

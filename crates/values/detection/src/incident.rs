@@ -7,7 +7,7 @@
 //! 3. `stacks` holds a pod's stacks beside those of its baseline. `work` measures how the work has grown, `control` decides
 //!    whether that explains the difference, and `cause` names it. `installed` finds the own code of a package. `harm` says whether it must wake a person.
 //! 4. `outage` finds a service that has stopped, `restarts` one that keeps restarting, and `past` the earlier moments of a range that
-//!    deserve a look.
+//!    deserve a look. `absence` has the harmless reasons for a gap.
 //! 5. The result is a `verdict`, from which `sentence` writes the text. It has a small `chart`. `ranking` puts the cause first.
 //! 6. `recovery` decides when an incident is over.
 //!
@@ -29,6 +29,7 @@ pub mod work;
 pub mod control;
 pub mod cause;
 mod harm;
+mod absence;
 pub mod outage;
 pub mod restarts;
 pub mod past;

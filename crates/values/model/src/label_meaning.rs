@@ -14,6 +14,10 @@ pub const PROCESS_RUN_LABELS: [&str; 3] = ["runtime_id", "service.instance.id", 
 /// The labels of a container's id. Kubernetes starts a new container in a pod only if the old one has ended.
 pub const CONTAINER_ID_LABELS: [&str; 2] = ["container.id", "container_id"];
 
+/// The labels that mark the pod of a Kubernetes Job. The label `job` is not among them, because Prometheus gives it to every target.
+pub const JOB_LABELS: [&str; 6] =
+    ["k8s.job.name", "k8s_job_name", "kube_job", "k8s.cronjob.name", "k8s_cronjob_name", "kube_cronjob"];
+
 /// The kind of information that a label gives about a process or a sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WellKnownLabelKind {

@@ -15,6 +15,15 @@ const ALLOY_SERVICE_PREFIX: &str = "ebpf/";
 /// The label and value with which Grafana's chart k8s-monitoring marks that component. Before version 1.18, Alloy does not name itself.
 const ALLOY_SOURCE: (&str, &str) = ("source", "alloy/pyroscope.ebpf");
 
+/// The names of Pyroscope's SDK for Python.
+const PYTHON_SDK: [&str; 2] = ["pyspy", "com.grafana.pyroscope/python"];
+
+/// Whether the profiler of one process sends no profile that would be empty.
+pub fn skips_empty_profiles(labels: &Labels) -> bool {
+    let mut names = WellKnownLabelKind::Profiler.label_names().iter().filter_map(|label| labels.get(label));
+    names.any(|name| PYTHON_SDK.contains(&name))
+}
+
 /// What kind of profiler has sent a series.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SenderKind {

@@ -159,7 +159,7 @@ pub struct ProcessPushHistory {
     /// often gets a higher weight.
     snapshot_weight: f64,
     /// The fraction of the process's profiles that was stored, from 0 to 1. Sampling rules dropped the rest during ingestion.
-    kept_share: f64,
+    pub kept_share: f64,
     /// It is filled in when the periods are final.
     tally: ProcessTally,
 }

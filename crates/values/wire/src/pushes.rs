@@ -1,5 +1,7 @@
 //! Responses that report whether pushed profiles were stored, and how many resources they used.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -130,4 +132,31 @@ pub struct DistinctLabelValueCount {
 
 fn is_zero(count: &usize) -> bool {
     *count == 0
+}
+
+/// When the distributors last got profiles of one tenant, whatever times these profiles state. All times are Unix milliseconds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Arrivals {
+    /// For each service, when a profile was last accepted.
+    pub accepted_ms: BTreeMap<String, i64>,
+    /// For each service, when a rule last dropped a profile.
+    pub dropped_ms: BTreeMap<String, i64>,
+    /// For each service, when a profile was last refused.
+    pub refused_ms: BTreeMap<String, i64>,
+    /// When a limit of the whole tenant last refused a push.
+    pub limited_ms: Option<i64>,
+}
+
+impl Arrivals {
+    /// Keeps the later of each two times.
+    pub fn merge(&mut self, other: Self) {
+        let own = [&mut self.accepted_ms, &mut self.dropped_ms, &mut self.refused_ms];
+        for (own, other) in own.into_iter().zip([other.accepted_ms, other.dropped_ms, other.refused_ms]) {
+            for (service, at_ms) in other {
+                own.entry(service).and_modify(|known_ms| *known_ms = at_ms.max(*known_ms)).or_insert(at_ms);
+            }
+        }
+        self.limited_ms = self.limited_ms.max(other.limited_ms);
+    }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use flamelake_admin::{TenantDirectory, list_unflushed_tenants};
 use flamelake_api::roles::StoreGatewayApi;
 use flamelake_cluster::LocalRingView;
+use flamelake_distributor::read_arrivals;
 use flamelake_findings::{FindingsService, FindingsServiceDeps, MinuteCheck, ShouldCheckTenantFn};
 use flamelake_model::TenantId;
 use flamelake_querier::{Querier, QuerierDeps, ShardedStoreGatewayClient};
@@ -145,12 +146,17 @@ fn findings(deps: &Deps<'_>, store: &Store, api: &QueryApi) -> anyhow::Result<Fi
     let owned = OwnedTenants::new(deps, store);
     let owns: ShouldCheckTenantFn = Arc::new(move |tenant| owned.owns(tenant));
     let members = Arc::clone(&deps.inquiries);
+    let distributors = Arc::clone(&deps.inquiries);
     let findings_deps = FindingsServiceDeps {
         querier: Arc::new(api.clone()),
         incidents: MinuteCheck::new(api.clone(), size_own_cache(deps) as usize),
         list_unflushed_tenants: Arc::new(move || {
             let members = Arc::clone(&members);
             Box::pin(async move { list_unflushed_tenants(&*members).await.tenants })
+        }),
+        read_arrivals: Arc::new(move |tenant| {
+            let distributors = Arc::clone(&distributors);
+            Box::pin(async move { read_arrivals(&*distributors, &tenant).await })
         }),
         bucket: store.bucket.clone(),
         limits: Arc::clone(&deps.limits),

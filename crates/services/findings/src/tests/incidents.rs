@@ -267,3 +267,17 @@ async fn wait_for_searches(finder: &ScriptedFinder, count: usize) {
         tokio::task::yield_now().await;
     }
 }
+
+#[tokio::test]
+async fn the_silences_of_a_tenant_that_sends_nothing_are_marked_as_one_stall() {
+    let job = Job::start("", true).await;
+    let list = async |is_stalled: bool| {
+        job.world.finder.is_stalled.store(is_stalled, Ordering::Relaxed);
+        job.run_in(&["shop"], 1, &[("cart", ""), ("search", ""), ("pay", "main.spin")]).await;
+        let list = job.findings.list_findings(&job.world.tenant, EVERYTHING).await.unwrap();
+        let kinds = Vec::from_iter(list.notes.into_iter().map(|note| note.kind)).concat();
+        (list.findings.iter().filter(|it| it.is_part_of_stall).count(), kinds)
+    };
+    assert_eq!(list(true).await, (2, "all_silent".to_owned()));
+    assert_eq!(list(false).await, (0, String::new()));
+}

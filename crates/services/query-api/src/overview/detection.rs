@@ -40,6 +40,8 @@ pub(super) struct Look<'a, 'b> {
     pub(super) until_ms: i64,
     /// For how many minutes a cost must have been high.
     pub(super) lasting: usize,
+    /// Since when gaps in the profiles are not the server's own, if that is known.
+    pub(super) listening_since_ms: Option<i64>,
 }
 
 impl Detection {
@@ -155,7 +157,9 @@ impl<'a> Look<'a, '_> {
         }
         if today.has_seams() || others.iter().any(Grid::has_seams) {
             let last_heaps = self.read_last_heaps(today.span).await?;
-            let signs = RestartSigns { main: today, others: &others, last_heaps: last_heaps.as_ref(), days };
+            let Self { listening_since_ms, .. } = *self;
+            let last_heaps = last_heaps.as_ref();
+            let signs = RestartSigns { main: today, others: &others, last_heaps, days, listening_since_ms };
             if let Some(restarts) = signs.find_restarts() {
                 return Box::pin(self.add_leak(restarts)).await.map(Some);
             }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use flamelake_detection::finding::TroubleKind;
 use flamelake_detection::incident::RECENT;
 use flamelake_detection::overview::FirstLeadList;
 use flamelake_detection::overview::suspects::{FleetSamples, ProbeKind, SampleTime, Suspect, list_sample_times};
@@ -195,18 +196,22 @@ impl<'a> FirstLeadSearch<'a> {
         let is_suspect = |kind: &KindProfiles<'_>| {
             suspect.probes.iter().any(|probe| self.probes[*probe].kind.name == kind.kind.name)
         };
-        let look =
-            Look { kinds: &kinds, records: &Records::default(), until_ms: selection.range.end().0, lasting: RECENT };
+        let until_ms = selection.range.end().0;
+        let records = &Records::default();
+        let look = Look { kinds: &kinds, records, until_ms, lasting: RECENT, listening_since_ms: None };
         let mut found = Box::pin(look.detect(&is_suspect)).await?;
         if found.verdicts.is_empty() {
             return Ok((None, found.to_note()));
         }
-        // Another kind can explain a fault, or show its cause.
-        if found.verdicts.iter().any(|verdict| verdict.kind().is_fault()) && !kinds.iter().all(is_suspect) {
-            found = Box::pin(look.detect(&|_| true)).await?;
-        }
         // The overview also goes on without findings that cannot be read, and says so.
         let known = self.findings.read_service(&self.request.tenants, &suspect.service).await.unwrap_or_default();
+        // Another kind can explain a fault, or show its cause. The server's own gaps can explain restarts.
+        let has_restarts = found.verdicts.iter().any(|verdict| verdict.trouble_kind() == TroubleKind::Restarts);
+        let has_fault = found.verdicts.iter().any(|verdict| verdict.kind().is_fault());
+        if has_fault && !kinds.iter().all(is_suspect) || has_restarts && known.listening_since_ms.is_some() {
+            let look = Look { listening_since_ms: known.listening_since_ms, ..look };
+            found = Box::pin(look.detect(&|_| true)).await?;
+        }
         let note = found.to_note();
         Ok((Box::pin(mark_service(&suspect.service, &kinds, found.verdicts, &known)).await?, note))
     }

@@ -28,7 +28,8 @@ pub(super) async fn add_ended<'a>(
             continue;
         }
         let records = &Records::default();
-        let look = Look { kinds, records, until_ms: span.until_ms.min(source.find_end_ms()), lasting };
+        let until_ms = span.until_ms.min(source.find_end_ms());
+        let look = Look { kinds, records, until_ms, lasting, listening_since_ms: None };
         let then = Box::pin(look.detect(&|kind| kind.kind == source.kind)).await?;
         let ended = then.verdicts.into_iter().filter(|verdict| verdict.is_worth_recalling());
         found.verdicts.extend(ended.map(|verdict| Verdict { is_ongoing: false, ..verdict }));

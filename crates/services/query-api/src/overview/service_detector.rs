@@ -127,7 +127,8 @@ impl ServiceDetector {
             }
             let kinds = Vec::from_iter(self.kinds.iter().map(|kind| kind.open(api, request, &selection)));
             self.records.begin_look(is_full_read);
-            let look = Look { kinds: &kinds, records: &self.records, until_ms, lasting: RECENT };
+            let listening_since_ms = known.listening_since_ms;
+            let look = Look { kinds: &kinds, records: &self.records, until_ms, lasting: RECENT, listening_since_ms };
             Box::pin(write_verdicts(&self.service, look, known)).await
         });
         Box::pin(api.run_complete(request, QueryPriority::Interactive, judge)).await

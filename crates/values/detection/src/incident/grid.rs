@@ -7,6 +7,7 @@ use std::ops::Range;
 use flamelake_model::MINUTE_MS;
 use flamelake_readings::topic::{ProfileCategory, is_lock_wait_measurement};
 
+use super::absence::Excuses;
 use super::minutes::{Minutes, list_known, mean, median};
 use super::{NOTABLE, RECENT, find_least_change};
 use crate::watch::TimeSpan;
@@ -172,6 +173,7 @@ pub struct Grid {
     pub(super) is_state: bool,
     /// Whether profilers of machines have sent the profiles. They send nothing for an idle process.
     pub(super) is_from_machines: bool,
+    pub(super) excuses: Excuses,
     pub(super) pods: BTreeMap<PodId, Pod>,
 }
 

@@ -10,6 +10,7 @@ use flamelake_readings::reading::{AggregationMethod, ProcessPushHistory};
 use flamelake_readings::totals::FilteredProfileAggregates;
 
 use super::SEAM_SLACK_MS;
+use super::absence::Excuses;
 use super::grid::{Grid, Measure, Pod, PodId, PodLabels, Seam};
 use super::runs::Runs;
 use super::seams::measure_seams;
@@ -63,6 +64,7 @@ pub struct Record {
     measure: Measure,
     is_state: bool,
     is_from_machines: bool,
+    excuses: Excuses,
     pods: BTreeMap<PodId, PodRecord>,
     /// For each function that has been read, the time up to which its shares are right.
     functions: BTreeMap<String, i64>,
@@ -99,6 +101,7 @@ impl Record {
             measure: Measure { unit: total.value_unit, ..measure },
             is_state: total.measure == AggregationMethod::Average,
             is_from_machines: read.readings.is_from_machines(),
+            excuses: Excuses::from_processes(read.readings.profiled_processes()),
             pods,
             functions: BTreeMap::new(),
         })
@@ -119,6 +122,10 @@ impl Record {
         if self.pods.is_empty() {
             (self.is_state, self.is_from_machines) = (newer.is_state, newer.is_from_machines);
             self.measure = newer.measure.clone();
+        }
+        if !newer.pods.is_empty() {
+            let is_whole = self.pods.is_empty() || from_ms == span.from_ms;
+            self.excuses = if is_whole { newer.excuses } else { self.excuses.join(newer.excuses) };
         }
         self.is_from_machines &= newer.is_from_machines || newer.pods.is_empty();
         let (first, count) = (self.to_minute(from_ms), self.to_minute(span.until_ms));
@@ -218,6 +225,7 @@ impl Record {
             measure: self.measure.clone(),
             is_state: self.is_state,
             is_from_machines: self.is_from_machines,
+            excuses: self.excuses,
             pods: self.pods.iter().filter_map(to_pod).collect(),
         }
     }
@@ -355,6 +363,7 @@ mod tests {
             },
             is_state: false,
             is_from_machines: false,
+            excuses: Excuses::default(),
             pods: [(PodId::default(), PodRecord { minutes, ..PodRecord::default() })].into(),
             functions: [("work".to_owned(), span.until_ms)].into(),
         }

@@ -40,6 +40,8 @@ pub struct RestartSigns<'a> {
     pub last_heaps: Option<&'a Grid>,
     /// The main kind around the same time on earlier days.
     pub days: &'a [Grid],
+    /// The server may itself have caused the gaps that began up to this time.
+    pub listening_since_ms: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -74,16 +76,6 @@ impl Grid {
         let has_pause = |pod: &Pod| self.shows_gaps(pod) && pod.list_pauses_ms()[pod.life()].iter().any(|it| *it > 0);
         self.has_recent_gaps() || self.pods.values().any(|pod| pod.has_new_process() || has_pause(pod))
     }
-
-    /// Whether the profiles of all pods would pause if their processes died.
-    pub fn shows_all_gaps(&self) -> bool {
-        self.pods.values().all(|pod| self.shows_gaps(pod))
-    }
-
-    /// Whether a gap in the profiles of a `pod` means that it was away. A profiler of a machine sends nothing for an idle process.
-    pub(super) fn shows_gaps(&self, _pod: &Pod) -> bool {
-        !self.is_from_machines
-    }
 }
 
 impl Pod {
@@ -104,7 +96,7 @@ impl Pod {
 impl<'a> RestartSigns<'a> {
     /// Creates the signs of a service of which only the `main` kind is known.
     pub fn new(main: &'a Grid) -> Self {
-        Self { main, others: &[], last_heaps: None, days: &[] }
+        Self { main, others: &[], last_heaps: None, days: &[], listening_since_ms: None }
     }
 
     /// Returns the verdict on the pods that keep restarting. If it has `compared` stretches, [`name_leak`] finds its cause in them.
@@ -130,6 +122,12 @@ impl<'a> RestartSigns<'a> {
     pub fn find_heap(self) -> Option<&'a Grid> {
         let is_heap = |kind: &&Grid| kind.is_state && kind.measure.category == ProfileCategory::Memory;
         [self.main].into_iter().chain(self.others).find(is_heap)
+    }
+
+    /// A look at an earlier moment knows nothing about the server's own gaps.
+    fn was_listening(self, minute: usize) -> bool {
+        let from_ms = self.main.to_span(minute..minute).from_ms;
+        self.listening_since_ms.is_none_or(|since_ms| !(from_ms..self.main.span.until_ms + MINUTE_MS).contains(&since_ms))
     }
 
     fn was_steady_yesterday(self) -> bool {
@@ -186,7 +184,7 @@ impl<'a> PodLife<'a> {
     fn find_current_gap(&self) -> Option<Break> {
         let onset = self.is_profiled.iter().rposition(|it| *it)? + 1;
         let minute = self.is_profiled.len() - 1;
-        (onset < minute && self.steady.is_some()).then_some(Break {
+        (onset < minute && self.steady.is_some() && self.signs.was_listening(onset)).then_some(Break {
             onset,
             minute,
             is_restart: false,
@@ -213,7 +211,9 @@ impl<'a> PodLife<'a> {
                 let life = breaks.last().map_or(self.born, |last| last.minute + 1)..minute + 1;
                 let has_climbed = is_restart && self.has_heap_climbed(life, &breaks);
                 let onset = gap.map_or(minute, |gap| gap.start);
-                breaks.push(Break { onset, minute, is_restart, is_out_of_memory: false, has_climbed });
+                if is_new || has_climbed || self.signs.was_listening(onset) {
+                    breaks.push(Break { onset, minute, is_restart, is_out_of_memory: false, has_climbed });
+                }
             }
         }
         self.add_deaths_of_memory(&mut breaks);

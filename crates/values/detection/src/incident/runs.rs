@@ -8,8 +8,11 @@ use flamelake_model::label_meaning::{CONTAINER_ID_LABELS, PROCESS_RUN_LABELS, We
 use flamelake_model::sender::SenderKind;
 use flamelake_readings::reading::ProcessPushHistory;
 
-use super::{AWAY_MAX, SEAM_SLACK_MS, STEADY};
+use super::{SEAM_SLACK_MS, STEADY};
 use crate::watch::TimeSpan;
+
+/// A server replaces a dead worker at once. But the last profile of that worker, which can be a minute long, is lost with it.
+const REPLACED_WITHIN_MS: i64 = 2 * MINUTE_MS;
 
 /// The time in which each process of a pod ran, by the hash of its id.
 #[derive(Clone, Debug, Default)]
@@ -70,7 +73,7 @@ impl Runs {
             let latest = ends.range(..=(run.from_ms + SEAM_SLACK_MS, usize::MAX)).next_back().copied();
             // Beside running processes, one that begins much later is an addition.
             let is_replaced = |end: &(i64, usize)| {
-                Some(end) == ends.last() || run.from_ms <= end.0 + AWAY_MAX as i64 * MINUTE_MS
+                Some(end) == ends.last() || run.from_ms <= end.0 + REPLACED_WITHIN_MS
             };
             let place = match latest.filter(is_replaced) {
                 Some((until_ms, place)) => {

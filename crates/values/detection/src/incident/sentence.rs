@@ -133,8 +133,12 @@ impl Verdict {
 
     fn explain(&self) -> Option<&'static str> {
         Some(match self.symptom {
-            Symptom::Rise | Symptom::Climb | Symptom::Silence => return None,
             Symptom::Breaks(Restarts { are_certain: true, .. }) => return None,
+            Symptom::Silence if self.may_be_idle => "It may only be idle, because its SDK then sends nothing.",
+            Symptom::Breaks(_) if self.may_be_idle => {
+                "The processes may keep restarting, or they may only be idle, because their SDK then sends nothing."
+            }
+            Symptom::Rise | Symptom::Climb | Symptom::Silence => return None,
             Symptom::Breaks(_) => "The processes may keep restarting, or their pushes may fail.",
             Symptom::Fall => "It may hang, or get no requests.",
             Symptom::MoreWork { is_even: true } => "All code grew alike, which means more work or a slower machine.",

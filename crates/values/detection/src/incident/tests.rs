@@ -6,6 +6,7 @@ mod pods;
 use flamelake_model::MINUTE_MS;
 use flamelake_readings::topic::ProfileCategory;
 
+use super::absence::Excuses;
 use super::cause::Cause;
 use super::grid::{Grid, Measure, Pod, PodId};
 use super::outage::find_stop;
@@ -28,6 +29,7 @@ pub(super) fn draw_grid(category: ProfileCategory, cost: impl Fn(f64) -> f64) ->
         measure: Measure { kind: format!("{category:?}"), title: String::new(), category, unit: "count".to_owned() },
         is_state: category == ProfileCategory::Goroutines,
         is_from_machines: false,
+        excuses: Excuses::default(),
         pods: [(PodId::default(), pod)].into(),
     }
 }

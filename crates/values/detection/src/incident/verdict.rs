@@ -67,6 +67,8 @@ pub struct Verdict {
     pub measure: Measure,
     /// Whether profilers of machines have sent the profiles.
     pub is_from_machines: bool,
+    /// Whether the service's SDK sends nothing while its process is idle.
+    pub may_be_idle: bool,
     /// The code that it is in. Its function is empty if the verdict is about the total.
     pub cause: Cause,
     /// The pods that have the trouble. Empty if most have it.
@@ -111,6 +113,7 @@ impl Verdict {
             harm: matches!(symptom, Symptom::Breaks(Restarts { are_certain: true, .. })).then_some(Harm::Restarts),
             measure: grid.measure.clone(),
             is_from_machines: grid.is_from_machines,
+            may_be_idle: grid.excuses.skips_idle_time,
             cause: Cause::default(),
             pods: Vec::new(),
             dead_pods: grid.list_dead_pods(onset),

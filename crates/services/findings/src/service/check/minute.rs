@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_config::Limits;
-use flamelake_detection::finding::{Finding, FindingState, FindingsOverview};
+use flamelake_detection::finding::{Finding, FindingState, FindingsOverview, TroubleKind};
 use flamelake_detection::incident::recovery::{Course, RecentProfiles};
-use flamelake_detection::incident::{HISTORY, RECENT};
+use flamelake_detection::incident::HISTORY;
 use flamelake_detection::overview::FirstLead;
 use flamelake_model::{DAY_MS, MINUTE_MS, StatusError, TenantId};
 use flamelake_query_api::{
@@ -18,6 +18,7 @@ use flamelake_query_api::{
 use futures::{StreamExt as _, stream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use super::hearing::{Excuse, HEARD_WITHIN_MS, Hearing};
 use crate::scope::is_watched;
 use crate::service::keep::document::FindingsDocument;
 use crate::service::keep::fault::{Clues, Fault};
@@ -56,6 +57,7 @@ pub(crate) struct MinuteTask<'a> {
     pub(crate) until_ms: i64,
     pub(crate) limits: &'a Limits,
     pub(crate) known: &'a FindingsDocument,
+    pub(crate) hearing: &'a Hearing,
 }
 
 /// The result of one check of a tenant.
@@ -66,6 +68,10 @@ pub(crate) struct TenantVerdicts {
     pub(crate) verdicts: Vec<Verdict>,
     /// The harmless reasons for a higher cost.
     pub(crate) notes: Vec<FirstLead>,
+    /// The services that have no new profiles, although they are not silent.
+    pub(crate) excused: BTreeMap<Excuse, Vec<String>>,
+    /// Whether no service sends profiles.
+    pub(crate) is_stalled: bool,
     /// The services that could not be judged in full, each with the reason.
     pub(crate) failures: BTreeMap<String, String>,
 }
@@ -117,6 +123,9 @@ struct ServiceCheck<'a> {
     memory: ServiceMemory,
     is_full_read: bool,
     verdicts: Vec<Verdict>,
+    hearing: &'a Hearing,
+    /// Why its silence is not reported.
+    excuse: Option<Excuse>,
 }
 
 #[async_trait]
@@ -128,7 +137,7 @@ impl CheckMinute for ProfileCheck {
         let mut heard = BTreeSet::new();
         let troubled = Vec::from_iter(known.iter().filter(|(_, it)| !it.incidents.is_empty()).map(|(name, _)| *name));
         if !troubled.is_empty() {
-            heard.extend(minute.list_services(task.until_ms - (RECENT - 1) as i64 * MINUTE_MS).await?.into_keys());
+            heard = list_heard(minute).await?;
             troubled.into_iter().for_each(|service| _ = services.entry(service.to_owned()).or_default());
         }
         services.retain(|service, _| is_watched(task.limits, service));
@@ -149,6 +158,8 @@ impl CheckMinute for ProfileCheck {
                     // The services take turns, so that each minute has a part of the full reads.
                     is_full_read: (memory.checks + place).is_multiple_of(LOOKS_PER_FULL_READ),
                     verdicts: Vec::new(),
+                    hearing: task.hearing,
+                    excuse: None,
                 }
                 .run(),
             );
@@ -159,6 +170,9 @@ impl CheckMinute for ProfileCheck {
         let mut results = stream::iter(runs).buffered(SERVICES_AT_ONCE);
         while let Some((check, result)) = results.next().await {
             found.verdicts.extend(check.verdicts);
+            if let Some(excuse) = check.excuse {
+                found.excused.entry(excuse).or_default().push(check.service.clone());
+            }
             match result {
                 Ok(note) => {
                     found.notes.extend(note);
@@ -168,6 +182,8 @@ impl CheckMinute for ProfileCheck {
                 Err(error) => _ = found.failures.insert(check.service, error.message),
             }
         }
+        let is_troubled = !found.verdicts.is_empty() || task.known.list_incidents().next().is_some();
+        found.is_stalled = is_troubled && heard.is_empty() && list_heard(minute).await?.is_empty();
         memory.checks += 1;
         Ok(found)
     }
@@ -210,6 +226,7 @@ impl ServiceCheck<'_> {
 
     /// Adds the verdicts, and returns the service's note. The faults that were found stay even if a query has failed.
     async fn give_verdicts(&mut self) -> Result<Option<FirstLead>, StatusError> {
+        self.known.overview.listening_since_ms = self.hearing.find_start_ms(&self.service);
         let MinuteVerdicts { incidents, note, failure } = self.detect().await?;
         let mut unreported = self.known.incidents.clone();
         unreported.retain(|known| !incidents.iter().any(|new| is_named_alike(&known.finding, &new.finding)));
@@ -229,17 +246,25 @@ impl ServiceCheck<'_> {
 
     /// New trouble is confirmed by a full read, so that the cache cannot cause a false alarm.
     async fn detect(&mut self) -> Result<MinuteVerdicts, StatusError> {
-        let Self { minute, known, memory, types, .. } = self;
-        if !self.is_full_read && !memory.detector.is_empty() && types.is_subset(&memory.types) {
-            let found = memory.detector.judge(*minute, &known.overview, false).await?;
+        if !self.is_full_read && !self.memory.detector.is_empty() && self.types.is_subset(&self.memory.types) {
+            let found = self.judge(false).await?;
+            let known = &self.known;
             let is_known =
                 |new: &IncidentVerdict| known.incidents.iter().any(|it| is_named_alike(&it.finding, &new.finding));
             if found.incidents.iter().all(is_known) && (known.has_note || found.note.is_none()) {
                 return Ok(found);
             }
         }
-        memory.types.clone_from(types);
-        memory.detector.judge(*minute, &known.overview, true).await
+        self.memory.types.clone_from(&self.types);
+        self.judge(true).await
+    }
+
+    async fn judge(&mut self, is_full_read: bool) -> Result<MinuteVerdicts, StatusError> {
+        let mut found = self.memory.detector.judge(self.minute, &self.known.overview, is_full_read).await?;
+        let is_silence = |verdict: &IncidentVerdict| verdict.finding.trouble == TroubleKind::Silence;
+        self.excuse = self.hearing.excuse_silence(&self.service).filter(|_| found.incidents.iter().any(is_silence));
+        found.incidents.retain(|verdict| self.excuse.is_none() || !is_silence(verdict));
+        Ok(found)
     }
 
     async fn test_recovery(&self, incident: &StoredFinding) -> Result<Option<Verdict>, StatusError> {
@@ -259,6 +284,11 @@ impl ServiceCheck<'_> {
             Course::Unknown => None,
         })
     }
+}
+
+/// Lists the services that have profiles of the last minutes.
+async fn list_heard(minute: TenantMinute<'_>) -> Result<BTreeSet<String>, StatusError> {
+    Ok(minute.list_services(minute.until_ms - HEARD_WITHIN_MS).await?.into_keys().collect())
 }
 
 fn is_named_alike(one: &Finding, other: &Finding) -> bool {

@@ -10,6 +10,7 @@ use flamelake_api::roles::ProfileAbsenceQuery;
 use flamelake_detection::incident::RECENT;
 use flamelake_detection::overview::FirstLead;
 use flamelake_model::{MINUTE_MS, SECOND_MS, StatusError, TenantId, TenantLife};
+use flamelake_readings::reading::QueryResultCaveat;
 use flamelake_runtime::boxed;
 use futures::StreamExt as _;
 use futures::future::join_all;
@@ -19,6 +20,7 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use super::hearing::{Hearing, find_listening_start_ms};
 use super::minute::{MinuteTask, TenantMemory, TenantVerdicts};
 use super::round::LATE_MS;
 use super::round_schedule::SILENT_EVERY_MS;
@@ -214,12 +216,21 @@ impl FindingsService {
         mut known: FindingsDocument,
     ) -> Result<(), StatusError> {
         let until_ms = start_of_minute(self.now_ms());
-        let task = MinuteTask { tenant, until_ms, limits: &self.deps.limits.for_tenant(tenant), known: &known };
+        let arrivals = (self.deps.read_arrivals)(tenant.clone()).await;
+        let hearing = &Hearing::new(until_ms, arrivals, find_listening_start_ms(&known, self.started_ms));
+        let task = MinuteTask { tenant, until_ms, limits: &self.deps.limits.for_tenant(tenant), known: &known, hearing };
         let found = self.deps.incidents.0.check(task, &mut state.memory).await?;
         self.report_failures(tenant, &known, &found);
 
-        let check =
-            IncidentCheck { until_ms, services: found.services, failed: found.failures.len(), notes: found.notes };
+        let check = IncidentCheck {
+            until_ms,
+            services: found.services,
+            failed: found.failures.len(),
+            notes: found.notes,
+            excuses: hearing.write_notes(&found.excused),
+            listening_since_ms: hearing.since_ms,
+            is_stalled: found.is_stalled,
+        };
         let is_troubled = self.minutes.troubled.lock().contains(tenant);
         if is_troubled
             || !found.verdicts.is_empty()
@@ -255,9 +266,11 @@ fn start_of_minute(at_ms: i64) -> i64 {
 /// Whether the `new` check of a calm tenant is worth a write.
 fn differs(old: &IncidentCheck, new: &IncidentCheck) -> bool {
     let shown = |note: &FirstLead| (note.service.clone(), note.change.clone());
+    let kind = |note: &QueryResultCaveat| note.kind.clone();
     (new.until_ms - old.until_ms).abs() >= CALM_CHECK_EVERY_MS
         || (old.failed == 0) != (new.failed == 0)
         || !old.notes.iter().map(shown).eq(new.notes.iter().map(shown))
+        || !old.excuses.iter().map(kind).eq(new.excuses.iter().map(kind))
 }
 
 /// Drops what cannot matter to the next check, because the rest stays in memory.

@@ -7,6 +7,7 @@ use flamelake_detection::finding::{Dismissal, Finding, FindingKind, FindingState
 use flamelake_detection::overview::FirstLead;
 use flamelake_detection::watch::LeakDetectionSensitivity;
 use flamelake_model::MINUTE_MS;
+use flamelake_readings::reading::QueryResultCaveat;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
@@ -66,6 +67,15 @@ pub(crate) struct IncidentCheck {
     pub(crate) failed: usize,
     /// The harmless reasons for a higher cost, such as more traffic.
     pub(crate) notes: Vec<FirstLead>,
+    /// Why some absences of profiles are not incidents.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) excuses: Vec<QueryResultCaveat>,
+    /// The end of the last gap that the server itself may have caused.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) listening_since_ms: Option<i64>,
+    /// Whether no service of the tenant sends profiles.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_stalled: bool,
 }
 
 /// How many services the last full check of a tenant saw: in total, with version labels, and with profiles that can show leaks.
@@ -175,7 +185,8 @@ impl FindingsDocument {
     /// Lists the timestamp of each finding and release from which its retention period is counted.
     pub(crate) fn list_times(&self) -> impl Iterator<Item = i64> {
         let releases = self.releases.iter().map(|stored| stored.release.since_ms);
-        let notes = self.incident_check.iter().filter(|check| !check.notes.is_empty()).map(|check| check.until_ms);
+        let has_names = |check: &&IncidentCheck| !check.notes.is_empty() || !check.excuses.is_empty();
+        let notes = self.incident_check.iter().filter(has_names).map(|check| check.until_ms);
         self.findings.iter().map(StoredFinding::age_ms).chain(releases).chain(notes)
     }
 

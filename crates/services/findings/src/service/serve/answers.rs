@@ -6,13 +6,15 @@ use std::cmp::Reverse;
 use flamelake_api::roles::QueryPriority;
 use flamelake_detection::finding::{
     Finding, FindingEventKind, FindingKind, FindingList, FindingScanProgress, FindingState, Release, ReleaseVerdict,
-    ReleasesResponse,
+    ReleasesResponse, TroubleKind,
 };
 use flamelake_detection::watch::{LeakDetectionSensitivity, RELEASE_OBSERVATION_MIN_MS, TimeSpan};
 use flamelake_model::{DAY_MS, StatusError, TenantId};
+use flamelake_readings::reading::QueryResultCaveat;
 
 use crate::scope::is_watched;
 use crate::service::FindingsService;
+use crate::service::check::hearing::find_listening_start_ms;
 use crate::service::check::reader::select_service;
 use crate::service::keep::document::{FindingsDocument, finding_id};
 use crate::service::keep::life::StoredFinding;
@@ -68,6 +70,18 @@ fn fold_advice(findings: &mut Vec<StoredFinding>) {
     }
 }
 
+/// Marks the silences of a tenant that sends nothing at all, if there are several, and returns the note about them.
+fn mark_stall(findings: &mut [StoredFinding]) -> Option<QueryResultCaveat> {
+    let is_silence = |it: &&mut Finding| it.trouble == TroubleKind::Silence && it.state == FindingState::Open;
+    let silences = Vec::from_iter(findings.iter_mut().map(|stored| &mut stored.finding).filter(is_silence));
+    if silences.len() < 2 {
+        return None;
+    }
+    silences.into_iter().for_each(|finding| finding.is_part_of_stall = true);
+    let text = "No service sends profiles. Check the agents, and their way to this server, before the services.";
+    Some(QueryResultCaveat::new("all_silent", text.to_owned()))
+}
+
 /// Sorts open findings first, then those with harm, then by kind, and then by cost. What is happening now comes first, then leaks, because they end in an
 /// outage. Advice comes last.
 pub(crate) fn sort_by_urgency(findings: &mut [Finding]) {
@@ -108,10 +122,14 @@ impl FindingsService {
         tenant: &TenantId,
         filter: FindingFilter<'_>,
     ) -> Result<FindingList, StatusError> {
-        let document = self.load_shown(tenant).await?;
+        let mut document = self.load_shown(tenant).await?;
         let prices = self.prices(tenant);
         let checked = self.describe_checks(tenant, &document);
-        let notes = self.describe_failing_receivers(tenant, &document).await;
+        let mut notes = self.describe_failing_receivers(tenant, &document).await;
+        if let Some(check) = document.find_current_check(self.now_ms()).cloned() {
+            notes.extend(check.excuses);
+            notes.extend(check.is_stalled.then(|| mark_stall(&mut document.findings)).flatten());
+        }
         let mut dismissals = Vec::from_iter(document.dismissals.into_values());
         dismissals.retain(|dismissal| filter.service.is_none() || filter.service == dismissal.service.as_deref());
         let matches = |finding: &Finding| {
@@ -163,6 +181,7 @@ impl FindingsService {
         let incident_check = document.find_current_check(self.now_ms()).filter(|_| enabled);
         let mut checked = FindingScanProgress {
             enabled,
+            listening_since_ms: find_listening_start_ms(document, self.started_ms),
             services_for_incidents: incident_check.map_or(0, |check| check.services),
             services_for_incidents_failed: incident_check.map_or(0, |check| check.failed),
             until_ms: document.census.map(|census| census.until_ms),

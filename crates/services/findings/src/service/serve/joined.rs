@@ -82,12 +82,13 @@ impl FindingsService {
             has_incidents: true,
         };
         let tenants = ListedTenants { names: tenants, are_shown: tenants.len() > 1 };
-        let open_findings = self.list_findings_of_all(tenants, filter).await?.findings;
+        let FindingList { findings: open_findings, checked, .. } = self.list_findings_of_all(tenants, filter).await?;
+        let listening_since_ms = checked.listening_since_ms;
         let mut releases = self.list_releases_of_all(tenants, Some(service), None, OVERVIEW_RELEASES).await?.releases;
         // Drop the entries that were not compared with a previous version, such as placeholders that explain why there
         // is no release.
         releases.retain(|release| !release.previous_version.is_empty());
-        Ok(FindingsOverview { open_findings, newest_releases: releases })
+        Ok(FindingsOverview { open_findings, newest_releases: releases, listening_since_ms })
     }
 }
 
@@ -101,6 +102,7 @@ fn join_findings(tenants: ListedTenants<'_>, mut lists: Vec<FindingList>, limit:
         let sum = |of: fn(&FindingScanProgress) -> usize| of(&all.checked) + of(&checked);
         all.checked = FindingScanProgress {
             enabled: all.checked.enabled || checked.enabled,
+            listening_since_ms: all.checked.listening_since_ms.max(checked.listening_since_ms),
             until_ms: all.checked.until_ms.into_iter().chain(checked.until_ms).min(),
             services_for_incidents: sum(|it| it.services_for_incidents),
             services_for_incidents_failed: sum(|it| it.services_for_incidents_failed),

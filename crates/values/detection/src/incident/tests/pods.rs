@@ -69,3 +69,40 @@ fn the_heaps_of_another_agent_show_the_gaps_that_a_profiler_of_a_machine_cannot(
     assert!(find("#").is_none());
     assert!(find("#  ##  ##").is_some());
 }
+
+#[test]
+fn a_gap_is_no_fault_if_sampling_a_job_or_an_idle_sdk_explains_it() {
+    let find = |life: &str, excuses: Excuses| {
+        let main = &Grid { excuses, ..draw_pods(&[life]) };
+        RestartSigns::new(main).find_restarts().or_else(|| find_stop(main, &[], &[])).map(|it| it.describe())
+    };
+    let [interrupted, silent] = ["#  ##  ##", "#     "];
+    let sampled = Excuses { dropped_share: 0.5, ..Excuses::default() };
+    let skipping = Excuses { skips_idle_time: true, ..Excuses::default() };
+    for life in [interrupted, silent] {
+        assert!(find(life, Excuses::default()).is_some());
+        assert_eq!(find(life, sampled), None);
+        assert!(find(life, skipping).unwrap().contains("may only be idle"));
+    }
+    assert!(find(&format!("#{:20}", ""), sampled).is_some(), "too long for chance");
+    assert_eq!(find(silent, Excuses { is_job: true, ..Excuses::default() }), None);
+}
+
+#[test]
+fn gaps_count_only_since_the_server_has_listened() {
+    let find = |life: &str, minutes_ago: usize| {
+        let main = &draw_pods(&[life]);
+        let listening_since_ms = Some((HISTORY - minutes_ago) as i64 * MINUTE_MS + 1);
+        RestartSigns { listening_since_ms, ..RestartSigns::new(main) }.find_restarts().is_some()
+    };
+    assert!(!find("# #### ####", 4));
+    assert!(find("# #### ## ## #", 8));
+    assert!(find("#R###R###R#", 1), "new ids are restarts in any case");
+}
+
+#[test]
+fn a_service_that_was_shut_down_is_not_reported_again_on_the_next_day() {
+    let find = |yesterday: &str| find_stop(&draw_pods(&[]), &[], &[yesterday, "#", "#"].map(|life| draw_pods(&[life])));
+    assert!(find("#").is_some());
+    assert!(find("#          ").is_none());
+}

@@ -1,0 +1,37 @@
+//! Tells the check for incidents what has arrived, so that it does not blame a service for profiles that are late or were not stored.
+
+use flamelake_api::roles::inquiry::{ClusterBroadcastTopic, ClusterBroadcaster};
+use flamelake_model::TenantId;
+use flamelake_wire::pushes::{Arrivals, PushOutcome};
+
+use crate::Distributor;
+use crate::error::DiscardReason::{InflightBytes, RateLimited, StoredBytesLimit, TenantRefused};
+use crate::refusals::find_outcome;
+use crate::reports::Inquiry;
+
+/// Asks all distributors. One that does not answer, or runs an older release, adds nothing.
+pub async fn read_arrivals(members: &(dyn ClusterBroadcaster + 'static), tenant: &TenantId) -> Arrivals {
+    let request = (Inquiry::Arrivals, [tenant.as_str()]);
+    let answers = members.broadcast::<Vec<Arrivals>>(ClusterBroadcastTopic::Pushes, &request).await;
+    let mut all = Arrivals::default();
+    answers.into_iter().filter_map(|(_, answer)| answer.ok()).flatten().for_each(|own| all.merge(own));
+    all
+}
+
+impl Distributor {
+    pub(crate) fn list_arrivals(&self, tenant: &TenantId) -> Arrivals {
+        let mut arrivals = Arrivals { accepted_ms: self.metrics.costs.list_last_pushes(tenant), ..Arrivals::default() };
+        // The newest refusal comes last, and replaces the others.
+        for refusal in self.metrics.refusals.for_tenant(tenant).into_iter().rev() {
+            match (refusal.reason, find_outcome(&refusal)) {
+                (RateLimited | InflightBytes | StoredBytesLimit | TenantRefused, _) => {
+                    arrivals.limited_ms = Some(refusal.time_ms);
+                }
+                (_, PushOutcome::Refused) => _ = arrivals.refused_ms.insert(refusal.service_name, refusal.time_ms),
+                (_, PushOutcome::Dropped) => _ = arrivals.dropped_ms.insert(refusal.service_name, refusal.time_ms),
+                (_, PushOutcome::Stored) => {}
+            }
+        }
+        arrivals
+    }
+}

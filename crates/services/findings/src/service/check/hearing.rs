@@ -1,0 +1,127 @@
+//! Keeps the check from blaming a service for profiles that the server has missed or refused, or that a wrong clock has misplaced
+//! (docs/design/overview.md#absence).
+
+use std::collections::BTreeMap;
+
+use flamelake_detection::finding::format_utc_minute;
+use flamelake_detection::incident::sentence::join_names;
+use flamelake_model::MINUTE_MS;
+use flamelake_readings::reading::QueryResultCaveat;
+use flamelake_wire::pushes::Arrivals;
+
+use crate::service::keep::document::FindingsDocument;
+
+/// A service is not silent if a push of it has arrived within this time. The detector waits as long for the next profile.
+pub(super) const HEARD_WITHIN_MS: i64 = 2 * MINUTE_MS;
+/// The note about a gap of the server is shown for as long as that gap could have been a part of an incident.
+const GAP_NOTED_MS: i64 = 15 * MINUTE_MS;
+
+/// What the server knows about its own listening to one tenant.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Hearing {
+    /// The end of the minute that is judged.
+    until_ms: i64,
+    arrivals: Arrivals,
+    /// The last start of the server, or the last time that it limited the whole tenant.
+    pub(crate) since_ms: Option<i64>,
+}
+
+/// Why a service has no new profiles although it is not silent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Excuse {
+    NotStored,
+    LateClock,
+}
+
+/// Returns since when the server has listened without a gap, if there was one. A process that finds the check of an earlier one has restarted.
+pub(crate) fn find_listening_start_ms(known: &FindingsDocument, started_ms: i64) -> Option<i64> {
+    let check = known.incident_check.as_ref()?;
+    check.listening_since_ms.max((check.until_ms < started_ms).then_some(started_ms))
+}
+
+impl Hearing {
+    pub(super) fn new(until_ms: i64, arrivals: Arrivals, listening_start_ms: Option<i64>) -> Self {
+        Self { until_ms, since_ms: listening_start_ms.max(arrivals.limited_ms), arrivals }
+    }
+
+    /// Returns the time up to which the server may have caused gaps in the profiles of a service.
+    pub(super) fn find_start_ms(&self, service: &str) -> Option<i64> {
+        self.since_ms.max(self.arrivals.refused_ms.get(service).copied())
+    }
+
+    pub(super) fn excuse_silence(&self, service: &str) -> Option<Excuse> {
+        let Arrivals { accepted_ms, dropped_ms, refused_ms, limited_ms } = &self.arrivals;
+        let is_recent = |at_ms: Option<&i64>| at_ms.is_some_and(|at_ms| *at_ms > self.until_ms - HEARD_WITHIN_MS);
+        if [dropped_ms.get(service), refused_ms.get(service), limited_ms.as_ref()].into_iter().any(is_recent) {
+            return Some(Excuse::NotStored);
+        }
+        is_recent(accepted_ms.get(service)).then_some(Excuse::LateClock)
+    }
+
+    /// Writes one note for each cause, however many services it concerns.
+    pub(super) fn write_notes(&self, excused: &BTreeMap<Excuse, Vec<String>>) -> Vec<QueryResultCaveat> {
+        let mut notes = Vec::from_iter(excused.iter().map(|(excuse, services)| excuse.to_note(&join_names(services))));
+        if let Some(since_ms) = self.since_ms.filter(|since_ms| self.until_ms < since_ms + GAP_NOTED_MS) {
+            let text = format!(
+                "The server restarted or refused pushes at {}, so earlier gaps in the profiles are not reported.",
+                format_utc_minute(since_ms)
+            );
+            notes.push(QueryResultCaveat::new("own_gap", text));
+        }
+        notes
+    }
+}
+
+impl Excuse {
+    fn to_note(self, services: &str) -> QueryResultCaveat {
+        match self {
+            Self::NotStored => QueryResultCaveat::new(
+                "profiles_not_stored",
+                format!(
+                    "Incidents of {services} cannot be found, because the server refuses or drops profiles. /api/v1/discarded has the reason."
+                ),
+            ),
+            Self::LateClock => QueryResultCaveat::new(
+                "late_clock",
+                format!(
+                    "Incidents of {services} cannot be found, because the profiles that arrive are minutes old. Check the clock of the sender."
+                ),
+            ),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::service::keep::document::IncidentCheck;
+
+    const NOW_MS: i64 = 100 * MINUTE_MS;
+
+    #[test]
+    fn a_silence_is_excused_only_while_pushes_arrive() {
+        let at = |service: &str, minutes_ago: i64| (service.to_owned(), NOW_MS - minutes_ago * MINUTE_MS);
+        let arrivals = Arrivals {
+            accepted_ms: [at("late", 0), at("dead", 3), at("refused", 9)].into(),
+            refused_ms: [at("refused", 1)].into(),
+            ..Arrivals::default()
+        };
+        let excuse = |limited_ms| {
+            let hearing = Hearing::new(NOW_MS, Arrivals { limited_ms, ..arrivals.clone() }, None);
+            ["late", "dead", "refused"].map(|service| hearing.excuse_silence(service))
+        };
+        assert_eq!(excuse(Some(0)), [Some(Excuse::LateClock), None, Some(Excuse::NotStored)]);
+        assert_eq!(excuse(Some(NOW_MS)), [Some(Excuse::NotStored); 3]);
+    }
+
+    #[test]
+    fn only_a_start_after_an_earlier_check_is_a_gap() {
+        let checked_at = |until_ms: i64, listening_since_ms| FindingsDocument {
+            incident_check: Some(IncidentCheck { until_ms, listening_since_ms, ..IncidentCheck::default() }),
+            ..FindingsDocument::default()
+        };
+        assert_eq!(find_listening_start_ms(&FindingsDocument::default(), NOW_MS), None);
+        assert_eq!(find_listening_start_ms(&checked_at(0, Some(5)), NOW_MS), Some(NOW_MS));
+        assert_eq!(find_listening_start_ms(&checked_at(2 * NOW_MS, Some(5)), NOW_MS), Some(5));
+    }
+}
