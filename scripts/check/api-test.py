@@ -102,6 +102,8 @@ def call_queries(call: Api) -> None:
     assert call("restore_service", service="shop")["findings"]
     assert call("dismiss_service", service="shpo")["notes"][-1]["kind"] == "unknown_service"
     assert "url_file" in call("test_receivers")["receivers"][0]["answer"]
+    assert call("post_alerts", {"alerts": [{"status": "firing", "labels": {"alertname": "Slow", "service": "shop"}}]})["accepted"] == 1
+    assert call("explain_alert", labels="alertname=Slow,service=shop")["service"] == "shop"
     call("refresh_findings")
     assert call("list_releases", service="shop", version="2")["releases"]
     exercised.ask(call.url + "/ingest?name=old&from=1&until=2", "POST", b"a;b 1", {"Authorization": f"Bearer {call.token}", "X-Scope-OrgID": TENANT})

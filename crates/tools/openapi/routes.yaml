@@ -302,6 +302,8 @@ tags:
       POST /api/v1/findings/dismiss-service: {id: dismiss_service, summary: "Hides the present and future findings of a service, and lists its dismissed ones", query: FindingParameters, only: [service, duration, reason], returns: FindingList}
       POST /api/v1/findings/restore-service: {id: restore_service, summary: "Ends the dismissal of a service, and lists its open findings", query: FindingParameters, only: [service], returns: FindingList}
       POST /api/v1/findings/test-receivers: {id: test_receivers, summary: "Sends each [receiver](alerts.md) a test message, and returns their answers", returns: ReceiverTest}
+      POST /api/v1/findings/alerts: {id: post_alerts, summary: "Takes your own alerts from a webhook, and [explains them](alerts.md#explain-your-own-alerts) in the chat", body: AlertGroup, returns: AlertReceipt}
+      GET /api/v1/findings/explanation: {id: explain_alert, summary: Explains one alert by its labels, query: ExplanationParameters, returns: AlertExplanation}
       GET /api/v1/releases: {id: list_releases, summary: "Lists releases with their [verdicts](findings.md#regressions)", query: FindingParameters, only: [service, version, limit], returns: ReleaseList}
     description: |
       ```sh

@@ -117,6 +117,8 @@ export interface State {
   findings: 'open' | 'all' | 'releases';
   /** The id of the finding whose evidence is shown. */
   finding: string;
+  /** The labels of one of the team's own alerts, which the start page explains: `pod=cart-0,namespace=shop`. */
+  alert: string;
   /** Whether a comparison shows all its controls. */
   controls: 'few' | 'all';
   /** What two empty sides mean: the last release if the range has one, or always the halves of the range. */
@@ -180,6 +182,7 @@ export const DEFAULTS: State = {
   rank: 'functions',
   findings: 'open',
   finding: '',
+  alert: '',
   controls: 'few',
   sides: 'release',
   left: SIDE,

@@ -10,6 +10,7 @@ import { ObstacleNotice } from '../ui/link-notice';
 import { loadedOnUse } from '../ui/loaded-on-use';
 import { Notice } from '../ui/notice';
 import { Explore } from '../views/explore';
+import { AlertAnswer } from '../views/alert-answer';
 import { FindingBanner } from '../views/finding-banner';
 import { Findings } from '../views/findings';
 import { Services } from '../views/services';
@@ -72,6 +73,7 @@ export function MainView({ scope, theme, upload }: Props) {
         <>
           <QueryBar scope={scope} />
           <main {...main} className={scope.currentView}>
+            <AlertAnswer />
             <FindingsAbove scope={scope} />
             <ViewOrNotice scope={scope} theme={theme} upload={upload} />
           </main>

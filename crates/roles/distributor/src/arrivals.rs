@@ -14,7 +14,7 @@ pub async fn read_arrivals(members: &(dyn ClusterBroadcaster + 'static), tenant:
     let request = (Inquiry::Arrivals, [tenant.as_str()]);
     let answers = members.broadcast::<Vec<Arrivals>>(ClusterBroadcastTopic::Pushes, &request).await;
     let mut all = Arrivals::default();
-    answers.into_iter().filter_map(|(_, answer)| answer.ok()).flatten().for_each(|own| all.merge(own));
+    answers.into_iter().filter_map(|answer| answer.result.ok()).flatten().for_each(|own| all.merge(own));
     all
 }
 

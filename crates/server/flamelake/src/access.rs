@@ -46,6 +46,7 @@ const PATHS: &[(&str, RequiredAccess)] = &[
     ("/api/v1/findings", QUERY),
     // A refresh stores findings and can call the webhook, so it is not only a query.
     ("/api/v1/findings/", WRITE_SETTINGS),
+    ("/api/v1/findings/explanation", QUERY),
     ("/api/v1/functions", QUERY),
     ("/api/v1/functions/", QUERY),
     ("/api/v1/pgo/", QUERY),

@@ -2,7 +2,7 @@
 
 pub(crate) mod check;
 pub(crate) mod keep;
-mod send;
+pub(crate) mod send;
 pub(crate) mod serve;
 
 use std::collections::BTreeSet;
@@ -28,6 +28,7 @@ use self::check::reader::ProfileReader;
 use self::check::requests::Prometheus;
 use self::keep::store::FindingStore;
 use self::send::Outbox;
+use self::serve::alerts::Directories;
 use crate::client::SharedClient;
 use crate::config::FindingsConfig;
 use crate::error::FindingsConfigError;
@@ -91,6 +92,7 @@ pub struct FindingsService {
     pub(crate) http: SharedClient,
     pub(crate) outbox: Arc<Outbox>,
     pub(crate) minutes: Arc<MinuteSchedule>,
+    pub(crate) directories: Arc<Directories>,
     /// The tenants for which this process is currently running a refresh.
     pub(crate) refreshing: Arc<Mutex<BTreeSet<TenantId>>>,
 }
@@ -108,6 +110,7 @@ impl FindingsService {
             http: SharedClient::default(),
             outbox: Arc::new(Outbox::new(config)?),
             minutes: Arc::default(),
+            directories: Arc::default(),
             refreshing: Arc::default(),
             deps,
         })

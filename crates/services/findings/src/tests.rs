@@ -6,10 +6,11 @@ mod life;
 mod incidents;
 mod sending;
 mod harm;
+mod alerts;
 mod upgrade;
 mod model;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -31,7 +32,7 @@ use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::query::{PartialResult, Query, Selection};
 use flamelake_model::selector::Selector;
 use flamelake_model::{
-    DAY_MS, HOUR_MS, MINUTE_MS, PossiblyIncompleteAnswer, StatusError, TenantId, TimeRange, TimestampMs,
+    DAY_MS, HOUR_MS, Labels, MINUTE_MS, PossiblyIncompleteAnswer, StatusError, TenantId, TimeRange, TimestampMs,
 };
 use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
@@ -62,6 +63,7 @@ const EVERYTHING: FindingFilter<'static> =
 struct EmptyQuerier {
     claims_profiles: AtomicBool,
     queries: AtomicUsize,
+    label_sets: Mutex<BTreeSet<Labels>>,
 }
 
 #[async_trait]
@@ -82,7 +84,10 @@ impl ProfileTotalsReader for EmptyQuerier {
 impl ProfileQueryRunner for EmptyQuerier {
     async fn read(&self, _: &TenantId, query: Query, _: QueryPriority) -> Result<PartialResult, StatusError> {
         self.queries.fetch_add(1, Ordering::Relaxed);
-        Ok(query.empty_result())
+        Ok(match query.empty_result() {
+            PartialResult::LabelSets(_) => PartialResult::LabelSets(self.label_sets.lock().clone()),
+            empty => empty,
+        })
     }
 
     async fn read_pushes(

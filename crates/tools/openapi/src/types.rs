@@ -7,7 +7,7 @@ use flamelake_readings::report::{AggregatedProfileReport, ProfileTypeListRespons
 use flamelake_wire::moment::ParsedRange;
 use flamelake_wire::receivers::ReceiverTest;
 use flamelake_wire::request_id::RequestIds;
-use flamelake_wire::{ApiErrorBody, admin, cluster, compare, deletes, functions, parameters, pushes};
+use flamelake_wire::{ApiErrorBody, admin, alerts, cluster, compare, deletes, functions, parameters, pushes};
 use schemars::Schema;
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
@@ -29,11 +29,11 @@ pub(crate) fn describe_types() -> Map<String, Value> {
     let mut schemas = describe!(for_deserialize:
         compare::CompareRequest, deletes::DeleteProfilesRequestBody, admin::TenantPatch, admin::CreateTokenRequest, cluster::RemoveClusterMemberRequest, admin::AdminQueryParameters,
         admin::PutTenantOrTokenParameters, admin::RevokeTokenParameters, parameters::ProfileReportParameters, parameters::SampleFilterParameters, parameters::FunctionSearchParameters,
-        parameters::FindingsApiParameters, admin::CreateSessionRequest
+        parameters::FindingsApiParameters, alerts::AlertGroup, alerts::ExplanationParameters, admin::CreateSessionRequest
     );
     schemas.extend(describe!(for_serialize:
         ApiErrorBody, AggregatedProfileReport, ProfileTypeListResponse, Comparison, FindingList, ReceiverTest, ReleasesResponse, ServiceOverviewResponse, FirstLeadList, TraceReport, RequestIds, ParsedRange, EmptyResultReason,
-        functions::FunctionSearchResponse, functions::FunctionTimeline,
+        alerts::AlertReceipt, alerts::AlertExplanation, functions::FunctionSearchResponse, functions::FunctionTimeline,
         pushes::IngestResponse, pushes::RefusalList, pushes::IngestionTotalsByService, pushes::IngestionCardinalityReport, deletes::DeleteRequestList, admin::TenantList,
         admin::TenantDetails, admin::AccessTokenDetails, admin::CreatedToken, admin::TokenList, admin::UsageReport, admin::TenantLimitValues, admin::AccessDenialReport,
         admin::AdminChangeList, admin::AdminRepairResponse, admin::CreatedSessionToken, cluster::RingReport, cluster::CompactorStatus, cluster::ShutdownStatus, cluster::DownscaleStatus

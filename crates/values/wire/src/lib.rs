@@ -13,6 +13,7 @@ pub mod functions;
 pub mod pushes;
 pub mod deletes;
 pub mod receivers;
+pub mod alerts;
 pub mod admin;
 pub mod cluster;
 pub mod response;

@@ -42,6 +42,8 @@ const ROUTES: &[(&str, &str)] = &[
     ("GET /api/v1/pprof", "query"),
     ("GET /api/v1/findings", "query"),
     ("GET /api/v1/releases", "query"),
+    ("GET /api/v1/findings/explanation", "query"),
+    ("POST /api/v1/findings/alerts", "write-settings"),
     ("POST /api/v1/findings/refresh", "write-settings"),
     ("POST /api/v1/findings/dismiss", "write-settings"),
     ("POST /api/v1/findings/dismiss-service", "write-settings"),

@@ -22,8 +22,10 @@ use flamelake_detection::finding::Finding;
 use flamelake_model::TenantId;
 use reqwest::Url;
 
+pub(crate) use self::alertmanager::ALERT_NAME;
 use self::queue::Queues;
 use self::receiver::Receiver;
+pub(crate) use self::row::shorten;
 use crate::config::{FindingsConfig, parse_url};
 use crate::error::FindingsConfigError;
 
@@ -53,10 +55,12 @@ impl Outbox {
 
     /// Returns the URL at which the web UI shows the profiles behind a finding.
     pub(crate) fn link_to(&self, tenant: &TenantId, finding: &Finding) -> Option<Url> {
+        self.link_with(tenant, &[("view", "finding"), ("service", &finding.service), ("finding", &finding.id)])
+    }
+
+    fn link_with(&self, tenant: &TenantId, parameters: &[(&str, &str)]) -> Option<Url> {
         let mut link = self.link.clone()?;
-        let pairs =
-            [("view", "finding"), ("service", &finding.service), ("finding", &finding.id), ("tenant", tenant.as_str())];
-        link.query_pairs_mut().extend_pairs(pairs);
+        link.query_pairs_mut().extend_pairs(parameters).append_pair("tenant", tenant.as_str());
         Some(link)
     }
 }

@@ -5,3 +5,5 @@ pub(crate) mod answers;
 mod joined;
 mod marks;
 mod dismissals;
+pub(crate) mod alerts;
+mod directory;

@@ -14,7 +14,7 @@ pub struct FindingEvent {
     /// The person or the token that did it, if the server knows them.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub by: String,
-    /// The name of the receiver for `sent` and `end_sent`, and the reason for `dismissed`.
+    /// The name of the receiver for `sent` and `end_sent`, that of the alert for `alerted`, and the reason for `dismissed`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub detail: String,
 }
@@ -30,6 +30,8 @@ pub enum FindingEventKind {
     Worsened,
     /// A receiver has accepted the finding.
     Sent,
+    /// One of the team's own alerts fired for the service at the same time.
+    Alerted,
     /// The finding or its service was dismissed.
     Dismissed,
     /// The dismissal has ended, or was undone.

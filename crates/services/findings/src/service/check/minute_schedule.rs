@@ -26,7 +26,7 @@ use super::round::LATE_MS;
 use super::round_schedule::SILENT_EVERY_MS;
 use crate::scope::is_watched;
 use crate::service::keep::apply::RETURN_MS;
-use crate::service::keep::document::{CALM_CHECK_EVERY_MS, FindingsDocument, IncidentCheck};
+use crate::service::keep::document::{CALM_CHECK_EVERY_MS, FindingsDocument, IncidentCheck, service_key};
 use crate::service::{CLOCK_POLL, FindingsService};
 
 /// A minute is judged this long after its end. The last profiles that began in it have then arrived from most agents.
@@ -100,6 +100,7 @@ impl FindingsService {
     /// Checks the last whole minute of all tenants.
     pub(crate) async fn check_for_incidents(&self) {
         let until_ms = start_of_minute(self.now_ms());
+        self.directories.forget_old(until_ms);
         let unflushed = (self.deps.list_unflushed_tenants)().await;
         let tenants = match self.schedule_tenants(&unflushed).await {
             Ok(tenants) => tenants,
@@ -227,6 +228,7 @@ impl FindingsService {
             services: found.services,
             failed: found.failures.len(),
             notes: found.notes,
+            unjudged: found.failures.keys().chain(found.excused.values().flatten()).map(|it| service_key(it)).collect(),
             excuses: hearing.write_notes(&found.excused),
             listening_since_ms: hearing.since_ms,
             is_stalled: found.is_stalled,
@@ -269,6 +271,7 @@ fn differs(old: &IncidentCheck, new: &IncidentCheck) -> bool {
     let kind = |note: &QueryResultCaveat| note.kind.clone();
     (new.until_ms - old.until_ms).abs() >= CALM_CHECK_EVERY_MS
         || (old.failed == 0) != (new.failed == 0)
+        || old.unjudged != new.unjudged
         || !old.notes.iter().map(shown).eq(new.notes.iter().map(shown))
         || !old.excuses.iter().map(kind).eq(new.excuses.iter().map(kind))
 }
@@ -279,5 +282,6 @@ fn without_history(mut document: FindingsDocument, now_ms: i64) -> FindingsDocum
     // Only a rise that began with a version is blamed on it, and the detector sees no further back.
     document.releases.retain(|stored| stored.release.since_ms + 2 * RETURN_MS > now_ms);
     document.leak_coverage.clear();
+    document.firings.clear();
     document
 }

@@ -123,10 +123,16 @@ impl ProfileReader {
 
     /// Lists only the names of the services, which needs no series to be read.
     pub(crate) async fn list_names(&self, span: TimeSpan) -> Result<BTreeSet<String>, StatusError> {
-        let Some(selection) = self.select(None, &Selector::all(), span) else { return Ok(BTreeSet::new()) };
-        let query = Query::new(selection, kind::LabelSets { names: vec![label_name::SERVICE_NAME.to_owned()] });
-        let PartialResult::LabelSets(sets) = self.read(query).await? else { return Err(mismatch()) };
+        let sets = self.list_label_sets(vec![label_name::SERVICE_NAME.to_owned()], span).await?;
         Ok(sets.iter().map(|set| set.value_or_empty(label_name::SERVICE_NAME).to_owned()).collect())
+    }
+
+    /// Lists the combinations of values that the tenant's profiles have for some labels.
+    pub(crate) async fn list_label_sets(&self, names: Vec<String>, span: TimeSpan) -> Result<BTreeSet<Labels>, StatusError> {
+        let Some(selection) = self.select(None, &Selector::all(), span) else { return Ok(BTreeSet::new()) };
+        let query = Query::new(selection, kind::LabelSets { names });
+        let PartialResult::LabelSets(sets) = self.read(query).await? else { return Err(mismatch()) };
+        Ok(sets)
     }
 
     /// Reads the profile values of each process for one resource (`subject`), such as CPU. Several profile types can measure the same

@@ -31,6 +31,7 @@ impl FindingsDocument {
         }
         self.trim();
         self.settle(now_ms);
+        self.follow_firings(now_ms);
     }
 
     fn apply_fault(&mut self, mut fault: Fault, now_ms: i64) {

@@ -11,6 +11,7 @@ use flamelake_readings::reading::QueryResultCaveat;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
+use super::firing::Firing;
 use super::life::StoredFinding;
 use crate::metrics::OpenCounts;
 
@@ -42,6 +43,9 @@ pub(crate) struct FindingsDocument {
     /// The dismissals of whole services, by the service's name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) dismissals: BTreeMap<String, Dismissal>,
+    /// The team's own alerts of the last day, the oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) firings: Vec<Firing>,
     /// For each chat to which a querier is posting, the time until which no other querier may.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) claims: BTreeMap<String, i64>,
@@ -67,6 +71,9 @@ pub(crate) struct IncidentCheck {
     pub(crate) failed: usize,
     /// The harmless reasons for a higher cost, such as more traffic.
     pub(crate) notes: Vec<FirstLead>,
+    /// The [`service_key`] of each service that has failed, or whose new profiles are late or refused.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) unjudged: BTreeSet<String>,
     /// Why some absences of profiles are not incidents.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) excuses: Vec<QueryResultCaveat>,
@@ -125,6 +132,10 @@ impl FindingsDocument {
         self.findings.iter_mut().find(|stored| stored.finding.id == id)
     }
 
+    pub(crate) fn has_nothing_to_tell(&self) -> bool {
+        self.findings.is_empty() && self.firings.is_empty()
+    }
+
     pub(crate) fn list_incidents(&self) -> impl Iterator<Item = &StoredFinding> {
         self.findings.iter().filter(|stored| stored.finding.kind.is_incident())
     }
@@ -155,6 +166,7 @@ impl FindingsDocument {
     /// Drops the findings and releases whose timestamp `is_dropped` accepts.
     pub(crate) fn drop_by_time(&mut self, is_dropped: impl Fn(i64) -> bool) {
         self.findings.retain(|stored| !is_dropped(stored.age_ms()));
+        self.firings.retain(|firing| !is_dropped(firing.received_ms));
         self.incident_check.take_if(|check| is_dropped(check.until_ms));
         self.releases.retain(|stored| !is_dropped(stored.release.since_ms));
     }
@@ -187,7 +199,8 @@ impl FindingsDocument {
         let releases = self.releases.iter().map(|stored| stored.release.since_ms);
         let has_names = |check: &&IncidentCheck| !check.notes.is_empty() || !check.excuses.is_empty();
         let notes = self.incident_check.iter().filter(has_names).map(|check| check.until_ms);
-        self.findings.iter().map(StoredFinding::age_ms).chain(releases).chain(notes)
+        let firings = self.firings.iter().map(|firing| firing.received_ms);
+        self.findings.iter().map(StoredFinding::age_ms).chain(releases).chain(notes).chain(firings)
     }
 
     /// Counts the open findings that `is_counted` accepts. An incident that another finding explains does not count.

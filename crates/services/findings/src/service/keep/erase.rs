@@ -24,6 +24,7 @@ impl FindingsDocument {
         };
         self.findings
             .retain(|stored| !is_hit(&stored.finding.service, stored.finding.since_ms, stored.finding.seen_ms));
+        self.firings.retain(|it| !is_hit(&it.service, it.received_ms, it.received_ms));
         self.dismissals
             .retain(|service, it| !(deleted.selects_whole(service) && is_hit(service, it.since_ms, it.since_ms)));
         // A receiver's answer can quote what it was sent.

@@ -19,6 +19,7 @@ use super::row::Row;
 use super::turn::{Pause, Turn, run_in_batches};
 use crate::service::FindingsService;
 
+pub(crate) const ALERT_NAME: &str = "FlamelakeFinding";
 /// Maximum number of alerts in one request, as in Prometheus.
 const BATCH_MAX: usize = 256;
 
@@ -160,7 +161,7 @@ impl TenantAlerts {
             let alert = Alert { row: service.write_row(tenant, stored), starts_ms: finding.found_ms, ends_ms };
             alerts.insert(list_labels(tenant, finding, &own_labels), alert);
             if known.is_none() || stored.alerted.is_none() {
-                deliveries.push(Delivery { id: finding.id.clone(), told, labels: Some(own_labels) });
+                deliveries.push(Delivery::Finding { id: finding.id.clone(), told, labels: Some(own_labels) });
             }
         }
         let stored_failure = document.failures.get(&receiver.title).cloned();
@@ -189,7 +190,7 @@ pub(super) fn choose_own_labels(finding: &Finding) -> AlertLabels {
 
 pub(super) fn list_labels(tenant: &TenantId, finding: &Finding, own: &AlertLabels) -> AlertLabels {
     let common = [
-        ("alertname", "FlamelakeFinding"),
+        ("alertname", ALERT_NAME),
         ("severity", if finding.kind.is_incident() { "warning" } else { "info" }),
         ("tenant", tenant.as_str()),
         ("kind", finding.kind.name()),

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::news::News;
 use super::receipt::Delivery;
 use super::row::Row;
+use crate::service::keep::firing::Firing;
 use crate::service::keep::life::StoredFinding;
 
 /// The room that a message keeps for its last line, which counts what follows.
@@ -17,7 +18,7 @@ const FOOTER_LENGTH: usize = 60;
 /// A longer link is left out, so that one finding fits into the shortest message.
 const LINK_LENGTH_MAX: usize = 600;
 
-/// The news of one finding.
+/// The news of one finding, or the answer to one alert.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) tenant: TenantId,
@@ -45,19 +46,37 @@ impl Entry {
             (News::End, Some(ending)) => format!("✓ Resolved, {}:", ending.describe()),
             (News::End, None) => "✓ Resolved:".to_owned(),
         };
-        let link = row.link.map(|link| format!(" <{}|Evidence>", link.as_str().replace('&', "&amp;")));
-        let link = link.filter(|link| link.len() <= LINK_LENGTH_MAX).unwrap_or_default();
+        let line = write_line(&start, &row);
         let details = row.details.filter(|_| news != News::End);
         Self {
             tenant: tenant.clone(),
-            delivery: Delivery { id: stored.finding.id.clone(), told: news.to_told(stored, now_ms), labels: None },
+            delivery: Delivery::Finding { id: stored.finding.id.clone(), told: news.to_told(stored, now_ms), labels: None },
             news,
             has_harm: stored.finding.harm.is_some(),
             is_incident: stored.finding.kind.is_incident(),
-            line: format!("\n{start} {}{link}", escape(&row.line)),
+            line,
             details: details.map(|details| format!("\n   {}", escape(&details))).unwrap_or_default(),
         }
     }
+
+    /// The team's own alert shows that there is harm, so its answer is as urgent.
+    pub(super) fn from_answer(tenant: &TenantId, firing: &Firing, row: &Row) -> Self {
+        Self {
+            tenant: tenant.clone(),
+            delivery: Delivery::Answer { id: firing.to_id(), has_cause: firing.finding.is_some() },
+            news: News::Open,
+            has_harm: true,
+            is_incident: true,
+            line: write_line("•", row),
+            details: String::new(),
+        }
+    }
+}
+
+fn write_line(start: &str, row: &Row) -> String {
+    let link = row.link.as_ref().map(|link| format!(" <{}|Evidence>", link.as_str().replace('&', "&amp;")));
+    let link = link.filter(|link| link.len() <= LINK_LENGTH_MAX).unwrap_or_default();
+    format!("\n{start} {}{link}", escape(&row.line))
 }
 
 impl Message {
@@ -121,7 +140,8 @@ fn count_fitting(entries: &[Entry], length_max: usize) -> usize {
 
 /// Returns the line above a tenant's `first` entry.
 fn write_heading(first: &Entry) -> String {
-    let verb = if first.news == News::End { "has an update for" } else { "found something in" };
+    let is_update = first.news == News::End || matches!(first.delivery, Delivery::Answer { .. });
+    let verb = if is_update { "has an update for" } else { "found something in" };
     format!("Flamelake {verb} tenant {}:", first.tenant)
 }
 

@@ -7,6 +7,7 @@ use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
 use super::receiver::{Format, Receiver};
 use crate::scope::is_watched;
 use crate::service::keep::document::FindingsDocument;
+use crate::service::keep::firing::{FOLLOW_UP_MS, Firing};
 use crate::service::keep::life::{StoredFinding, Told};
 
 /// An Alertmanager gets an end for this long, as from Prometheus, because a replica may have missed it.
@@ -54,6 +55,21 @@ impl<'a> Audience<'a> {
             Format::Alertmanager => Self::choose_for_alertmanager,
         };
         self.document.findings.iter().filter_map(move |stored| Some((choose(self, stored)?, stored)))
+    }
+
+    /// Lists the team's own alerts that a chat has no answer to, or only one without the cause that has shown since.
+    pub(super) fn list_unanswered(self) -> impl Iterator<Item = &'a Firing> {
+        let is_wanted = self.receiver.address.format == Format::Slack && self.receiver.wishes.includes_answers();
+        self.document.firings.iter().filter(move |firing| {
+            let told = firing.told.get(&self.receiver.name);
+            let is_news = told.is_none_or(|had_cause| !had_cause && firing.finding.is_some());
+            // The last follow-up may have to wait for its turn, but a chat that was down for long needs no answer.
+            is_wanted && is_news && firing.is_followed(self.now_ms - FOLLOW_UP_MS)
+        })
+    }
+
+    pub(super) fn has_news(self) -> bool {
+        self.list_news().next().is_some() || self.list_unanswered().next().is_some()
     }
 
     /// A chat gets only changes.

@@ -78,7 +78,7 @@ impl Queue {
 impl FindingsService {
     /// Queues the tenant for each receiver for which its `document` has news. This never waits for a receiver.
     pub(crate) async fn queue_news(&self, tenant: &TenantId, document: &FindingsDocument) {
-        if document.findings.is_empty() {
+        if document.has_nothing_to_tell() {
             return;
         }
         let Receivers { valid, mistakes } = self.list_receivers(tenant).await;
@@ -90,7 +90,7 @@ impl FindingsService {
         let Queues { by_address, has_news } = &self.outbox.queues;
         for receiver in &valid {
             let audience = Audience { receiver, limits, document, now_ms: self.now_ms() };
-            if audience.list_news().next().is_some() {
+            if audience.has_news() {
                 let new = || Queue::new(receiver.address.format);
                 by_address.lock().entry(receiver.address.clone()).or_insert_with(new).waiting.insert(tenant.clone());
                 has_news.notify_one();

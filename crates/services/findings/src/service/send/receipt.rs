@@ -22,13 +22,13 @@ pub(super) struct Receipt {
     pub(super) outcome: Result<Vec<Delivery>, String>,
 }
 
-/// The news of one finding.
+/// One line of a message, or one alert.
 #[derive(Clone, Debug)]
-pub(super) struct Delivery {
-    pub(super) id: String,
-    pub(super) told: Told,
-    /// The labels of its alert.
-    pub(super) labels: Option<BTreeMap<String, String>>,
+pub(super) enum Delivery {
+    /// The news of a finding, with the labels of its alert.
+    Finding { id: String, told: Told, labels: Option<BTreeMap<String, String>> },
+    /// The answer to the firing of one of the team's own alerts.
+    Answer { id: String, has_cause: bool },
 }
 
 impl Receipt {
@@ -51,17 +51,28 @@ impl Receipt {
         document.claims.remove(name);
         match &self.outcome {
             // A tenant that was removed meanwhile must not get a document again.
-            Err(_) if document.findings.is_empty() => {}
+            Err(_) if document.has_nothing_to_tell() => {}
             Err(reason) => _ = document.failures.insert(title.clone(), reason.clone()),
             Ok(_) => _ = document.failures.remove(title),
         }
-        for Delivery { id, told, labels } in self.outcome.iter().flatten() {
-            if let Some(stored) = document.find_mut(id) {
-                stored.note_told(name, *told);
+        self.outcome.iter().flatten().for_each(|delivery| delivery.note_in(document, name));
+    }
+}
+
+impl Delivery {
+    fn note_in(&self, document: &mut FindingsDocument, receiver: &str) {
+        match self {
+            Self::Finding { id, told, labels } => {
+                let Some(stored) = document.find_mut(id) else { return };
+                stored.note_told(receiver, *told);
                 // The finding may have gained harm during the request.
-                let is_current = |it: &BTreeMap<_, _>| it.contains_key(HARM_LABEL) == stored.finding.harm.is_some();
+                let is_current = |it: &BTreeMap<String, String>| it.contains_key(HARM_LABEL) == stored.finding.harm.is_some();
                 let labels = labels.clone().filter(is_current);
                 stored.alerted = stored.alerted.take().or(labels);
+            }
+            Self::Answer { id, has_cause } => {
+                let Some(firing) = document.firings.iter_mut().find(|firing| firing.to_id() == *id) else { return };
+                firing.told.insert(receiver.to_owned(), *has_cause);
             }
         }
     }

@@ -5,6 +5,8 @@ use flamelake_model::TenantId;
 use reqwest::Url;
 
 use crate::service::FindingsService;
+use crate::service::keep::document::FindingsDocument;
+use crate::service::keep::firing::{Explanation, Firing};
 use crate::service::keep::life::StoredFinding;
 
 /// Maximum number of characters of a name. Names with generic types can be many kilobytes long.
@@ -21,6 +23,23 @@ pub(super) struct Row {
 }
 
 impl FindingsService {
+    /// Writes the answer to one of the team's own alerts.
+    pub(super) fn write_answer(&self, tenant: &TenantId, firing: &Firing, document: &FindingsDocument) -> Row {
+        let Firing { name, service, namespace, finding, .. } = firing;
+        let cause = finding.as_ref().and_then(|id| document.find(id)).map(Explanation::Finding);
+        let explanation = cause.unwrap_or_else(|| document.explain(service, namespace, self.now_ms()));
+        let text = explanation.describe(&shorten(service, NAME_CHARS_MAX), |stored| self.write_line(tenant, stored));
+        let link = match explanation {
+            Explanation::Finding(stored) => self.outbox.link_to(tenant, &stored.finding),
+            _ => self.outbox.link_with(tenant, &[("view", "overview"), ("service", service)]),
+        };
+        Row { line: to_one_line(&format!("{name} {text}")), details: None, link }
+    }
+
+    pub(crate) fn write_line(&self, tenant: &TenantId, stored: &StoredFinding) -> String {
+        self.write_row(tenant, stored).line
+    }
+
     pub(super) fn write_row(&self, tenant: &TenantId, stored: &StoredFinding) -> Row {
         let mut finding = with_short_names(&stored.finding);
         finding.set_yearly_cost(&self.prices(tenant));
@@ -54,7 +73,7 @@ fn with_short_names(finding: &Finding) -> Finding {
 }
 
 /// Leaves out the middle, because a name has its package at the start and its method at the end.
-pub(super) fn shorten(text: &str, chars_max: usize) -> String {
+pub(crate) fn shorten(text: &str, chars_max: usize) -> String {
     let count = text.chars().count();
     if count <= chars_max {
         return text.to_owned();

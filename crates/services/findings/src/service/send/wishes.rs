@@ -34,6 +34,11 @@ impl Wishes {
         self.kinds.extend(other.kinds);
     }
 
+    /// Whether a chat gets the answers to the team's own alerts. The team has asked for those, so the default has them.
+    pub(super) fn includes_answers(&self) -> bool {
+        self.has_default || self.kinds.contains(&FindingKind::Incident)
+    }
+
     pub(super) fn includes(&self, finding: &Finding, limits: &Limits) -> bool {
         let kind = finding.kind;
         let is_default = kind != FindingKind::Advice && (limits.findings_notify_incidents || !kind.is_incident());

@@ -1,5 +1,6 @@
 //! The HTTP routes for findings and releases. The handlers only parse the parameters and call the findings service.
 
+use axum::body::Bytes;
 use axum::extract::{RawQuery, State};
 use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
@@ -7,6 +8,7 @@ use flamelake_detection::finding::{Dismissal, Finding, FindingKind, FindingList,
 use flamelake_detection::watch::TimeSpan;
 use flamelake_model::{DAY_MS, StatusError, TenantId};
 use flamelake_rpc::{CallerName, HttpError, RequestTenants, TenancyMode};
+use flamelake_wire::alerts::{AlertExplanation, AlertGroup, AlertReceipt, ExplanationParameters};
 use flamelake_wire::moment::{parse_duration_ms, parse_time_to_unix_ms};
 use flamelake_wire::old_commands::knows_incidents;
 use flamelake_wire::parameters::{FindingsApiParameters, parameters_from_pairs};
@@ -15,6 +17,7 @@ use http::{HeaderMap, HeaderValue};
 
 use super::answers::FindingFilter;
 use super::joined::ListedTenants;
+use crate::blocking::run_blocking;
 use crate::service::FindingsService;
 
 const LIMIT_DEFAULT: usize = 100;
@@ -35,6 +38,8 @@ impl FindingsService {
             .route("/api/v1/findings/dismiss-service", post(dismiss_service))
             .route("/api/v1/findings/restore-service", post(restore_service))
             .route("/api/v1/findings/test-receivers", post(test_receivers))
+            .route("/api/v1/findings/alerts", post(alerts))
+            .route("/api/v1/findings/explanation", get(explanation))
             .route("/api/v1/releases", get(releases))
             .with_state((self.clone(), tenancy))
     }
@@ -236,6 +241,31 @@ async fn test_receivers(
 ) -> Result<Json<ReceiverTest>, HttpError> {
     let request = Request::new(tenancy, &headers, query)?;
     Ok(Json(findings.test_receivers(request.tenants.require_single_tenant("a test message")?).await?))
+}
+
+async fn alerts(
+    State((findings, tenancy)): Routes,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Json<AlertReceipt>, HttpError> {
+    let tenants = tenancy.tenants(&headers)?;
+    let tenant = tenants.require_single_tenant("an alert")?;
+    let group = run_blocking(move || serde_json::from_slice::<AlertGroup>(&body)).await?.map_err(|error| {
+        StatusError::invalid_argument(format!("the body must be that of a webhook of Alertmanager or Grafana: {error}"))
+    })?;
+    Ok(Json(Box::pin(findings.take_alerts(tenant, group.alerts)).await?))
+}
+
+async fn explanation(
+    State((findings, tenancy)): Routes,
+    headers: HeaderMap,
+    RawQuery(query): RawQuery,
+) -> Result<Json<AlertExplanation>, HttpError> {
+    let tenants = tenancy.tenants(&headers)?;
+    let tenant = tenants.require_single_tenant("an alert")?;
+    let pairs = Vec::from_iter(url::form_urlencoded::parse(query.unwrap_or_default().as_bytes()).into_owned());
+    let ExplanationParameters { labels } = parameters_from_pairs(&pairs);
+    Ok(Json(Box::pin(findings.explain_alert(tenant, &labels)).await?))
 }
 
 async fn releases(

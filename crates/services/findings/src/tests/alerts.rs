@@ -1,0 +1,123 @@
+//! Tests the answers to the team's own alerts. `scripts/real/own-alerts-test.py` has a real Prometheus and a real program.
+
+use flamelake_detection::finding::FindingEventKind;
+use flamelake_wire::alerts::{AlertReceipt, PostedAlert};
+
+use super::*;
+
+/// A querier whose tenant has the services `s0` to `s299` and has not asked for incidents, and its chat.
+struct Team {
+    world: World,
+    findings: FindingsService,
+    chat: TestReceiver,
+}
+
+impl Team {
+    async fn start() -> Self {
+        let world = World::new();
+        world.querier.claims_profiles.store(true, Ordering::Relaxed);
+        let to_labels = |number| Labels::from_pairs([("service_name", format!("s{number}").as_str())]);
+        *world.querier.label_sets.lock() = (0..300).map(to_labels).collect();
+        let chat = TestReceiver::start().await;
+        let findings = world.start(&chat.url, true);
+        Self { world, findings, chat }
+    }
+
+    /// Checks one minute, in which `s0` is busy in the `function` if there is one. Then it posts the `alerts`, and sends the news.
+    async fn play(&self, function: Option<&str>, alerts: &[PostedAlert]) -> AlertReceipt {
+        let faults = Vec::from_iter(function.map(|name| incident("s0", name, NOW_MS, self.findings.now_ms())));
+        *self.world.finder.troubles.lock() = [(self.world.tenant.clone(), faults)].into();
+        self.findings.check_for_incidents().await;
+        let receipt = self.findings.take_alerts(&self.world.tenant, alerts.to_vec()).await.unwrap();
+        send(&self.findings).await;
+        self.world.clock.advance(MINUTE);
+        receipt
+    }
+
+    fn list_answers(&self) -> Vec<String> {
+        let text = self.chat.list_messages().join("\n");
+        text.lines().filter_map(|line| line.strip_prefix("• ")).map(str::to_owned).collect()
+    }
+}
+
+/// The tests begin at 08:00.
+fn alert(name: &str, service: &str, pod: usize, time: &str) -> PostedAlert {
+    let labels = [("alertname", name), ("service", service), ("instance", &pod.to_string())];
+    PostedAlert {
+        status: "firing".to_owned(),
+        labels: labels.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+        starts_at: format!("2027-01-15T{time}:00.123456789Z"),
+    }
+}
+
+#[tokio::test]
+async fn an_alert_is_answered_once_and_followed_up_once() {
+    let team = Team::start().await;
+    let slow = [alert("Slow <!here>", "s0", 1, "08:00"), alert("Slow <!here>", "s0", 2, "07:59")];
+    for function in [None, None, Some("main.reserve"), Some("main.reserve"), Some("main.reserve")] {
+        team.play(function, &slow).await;
+    }
+    assert_eq!(
+        team.list_answers(),
+        [
+            "Slow &lt;!here&gt; is about s0, and nothing has changed in its profiles so far",
+            "Slow &lt;!here&gt; coincides with s0 · main.reserve · CPU 1 → 2 cores · since 2027-01-15 08:00 UTC"
+        ]
+    );
+    let finding = team.findings.list_findings(&team.world.tenant, EVERYTHING).await.unwrap().findings.remove(0);
+    let events = Vec::from_iter(finding.events.iter().map(|event| (event.kind, event.detail.as_str())));
+    assert_eq!(events, [(FindingEventKind::Opened, ""), (FindingEventKind::Alerted, "Slow <!here>")]);
+    let explained = team.findings.explain_alert(&team.world.tenant, "alertname=Slow, service=s0,").await.unwrap();
+    assert!(explained.finding == finding.id && explained.text.starts_with("Slow coincides with s0 · main.reserve"));
+}
+
+#[tokio::test]
+async fn only_a_new_firing_about_a_known_service_is_answered() {
+    let team = Team::start().await;
+    let passed_over = [
+        alert("FlamelakeFinding", "s0", 1, "08:00"),
+        alert("Slow", "unknown", 1, "08:00"),
+        PostedAlert { status: "Resolved".to_owned(), ..alert("Slow", "s0", 1, "08:00") },
+        PostedAlert { starts_at: "2027-01-01T00:00:00Z".to_owned(), ..alert("Slow", "s0", 1, "08:00") },
+    ];
+    assert_eq!(team.play(None, &passed_over).await.passed_over, 4);
+    for (time, accepted) in [("08:00", 1), ("08:00", 0), ("08:02", 1), ("08:02", 0)] {
+        assert_eq!(team.play(None, &[alert("Slow", "s1", 1, time)]).await.accepted, accepted, "{time}");
+    }
+    assert_eq!(team.list_answers().len(), 2);
+}
+
+#[tokio::test]
+async fn a_service_that_could_not_be_checked_is_not_called_calm() {
+    let team = Team::start().await;
+    team.world.querier.label_sets.lock().insert(Labels::from_pairs([("service_name", "cart")]));
+    team.world.finder.is_failing.store(true, Ordering::Relaxed);
+    team.play(None, &[alert("Slow", "cart", 1, "08:00")]).await;
+    assert_eq!(team.list_answers(), ["Slow is about cart, whose profiles have not been checked"]);
+}
+
+#[tokio::test]
+async fn a_storm_costs_one_query_and_gives_a_few_messages() {
+    let team = Team::start().await;
+    team.play(None, &[]).await;
+    let queries = team.world.querier.queries.load(Ordering::Relaxed);
+    let mut accepted = 0;
+    for number in 0..1000 {
+        let posted = vec![alert("Down", &format!("s{}", number % 300), number, "08:00")];
+        accepted += team.findings.take_alerts(&team.world.tenant, posted).await.unwrap().accepted;
+    }
+    assert_eq!((accepted, team.world.querier.queries.load(Ordering::Relaxed) - queries), (100, 1));
+    for _ in 0..3 {
+        team.play(None, &[]).await;
+    }
+    assert_eq!((team.chat.list_messages().len(), team.list_answers().len()), (1, 100));
+}
+
+#[tokio::test]
+async fn a_delete_erases_the_alerts_of_its_service() {
+    let team = Team::start().await;
+    team.play(None, &[alert("SecretName", "s1", 1, "08:00")]).await;
+    assert!(team.world.has_stored("SecretName").await);
+    team.findings.store.erase(&team.world.tenant, &delete_from("1", "s1")).await.unwrap();
+    assert!(!team.world.has_stored("SecretName").await);
+}

@@ -1,0 +1,58 @@
+//! The requests and responses by which a team's own alerts are explained (docs/alerts.md#explain-your-own-alerts).
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// What the webhooks of Alertmanager and Grafana post. Other fields are ignored.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct AlertGroup {
+    /// The alerts that fire, or have just ended.
+    pub alerts: Vec<PostedAlert>,
+}
+
+/// One alert of a team.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct PostedAlert {
+    /// `firing` or `resolved`.
+    pub status: String,
+    /// The name in `alertname`, and the labels that show the service.
+    pub labels: BTreeMap<String, String>,
+    /// When it began to fire, in RFC 3339.
+    #[serde(rename = "startsAt")]
+    pub starts_at: String,
+}
+
+/// What became of the posted alerts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct AlertReceipt {
+    /// The number of alerts that will be answered.
+    pub accepted: usize,
+    /// The number of alerts that repeat a known firing, or have its name and service.
+    pub known: usize,
+    /// The number of alerts that have ended, are older than a day, are Flamelake's own, or are about no checked service.
+    pub passed_over: usize,
+    /// The number of alerts beyond the limit of a storm. They are answered if they are posted again later.
+    pub left_out: usize,
+}
+
+/// The query parameters of `GET /api/v1/findings/explanation`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct ExplanationParameters {
+    /// The labels of an alert, such as `namespace=shop,pod=cart-0`.
+    pub labels: String,
+}
+
+/// What the profiles show at present of the service that an alert is about.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct AlertExplanation {
+    /// The service. Empty if the labels fit none.
+    pub service: String,
+    /// One sentence of plain text.
+    pub text: String,
+    /// The id of the finding that coincides with the alert. Empty if there is none.
+    pub finding: String,
+}
