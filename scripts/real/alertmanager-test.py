@@ -119,8 +119,9 @@ class Tenant:
         command = [exercised.binary(), "findings", *words, f"--url={self.url}", f"--tenant={self.name}", "--output=json"]
         return json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)
 
-    def push(self, service: str, namespace: str, pod: int, start: int, seconds: int, factor: int) -> None:
-        query = {"name": f"{service}.cpu{{pod=p{pod},k8s_namespace_name={namespace},team=cart}}", "from": start, "until": start + seconds}
+    def push(self, service: str, namespace: str, pod: int, start: int, seconds: int, factor: int, container: int = 0) -> None:
+        labels = f"pod=p{pod},k8s_namespace_name={namespace},team=cart,container_id=c{container}"
+        query = {"name": f"{service}.cpu{{{labels}}}", "from": start, "until": start + seconds}
         body = f"shop.load {15 * seconds}\nshop.save {15 * seconds}\nshop.spin {5 * seconds * factor}".encode()
         status, text = exercised.ask(f"{self.url}/ingest?{urllib.parse.urlencode(query)}", "POST", body, {"X-Scope-OrgID": self.name, "content-type": "text/plain"})
         assert status == 200, text
@@ -135,6 +136,11 @@ class Tenant:
     def push_incident(self, service: str, namespace: str) -> None:
         for start in range(NOW - 1800, NOW + 540, 30):
             self.push(service, namespace, 0, start, 30, 20 if start >= NOW - 300 else 1)
+
+    def push_restarts(self, service: str, namespace: str) -> None:
+        """The pod gets a new container every two minutes."""
+        for start in range(NOW - 1800, NOW + 540, 30):
+            self.push(service, namespace, 0, start, 30, 1, max(0, start - NOW + 300) // 120)
 
     def list_notes(self) -> list[str]:
         return [note["text"].split(":")[0] for note in self.run().get("notes", [])]
@@ -169,14 +175,15 @@ def check_route(red: Tenant, green: Tenant, one: Alertmanager, clock: FakeClock,
     def list_pages() -> list[str]:
         return [f"{page['event_action']} {page['payload']['summary'][:16]}" for page in got["/pagerduty"]]
     red.push_outlier("search", "prod", range(-10, 0), 9)
-    green.push_incident("cart", "prod")
+    green.push_restarts("cart", "prod")
+    green.push_incident("export", "batch")
     clock.judge_minute(NOW + 300, [green.url])
     expect("an incident inhibits only the alerts of its namespace", one.list_alerts,
-           ["green prod cart incident active", "red money cart outlier active", "red prod cart outlier suppressed"])
-    expect("it pages with its cause", list_pages, ["trigger cart · shop.spin"])
-    expect("and only the rest goes to the chat", lambda: {body["commonLabels"]["kind"] for body in got["/teams"]}, {"outlier"})
+           ["green batch cart incident active", "green prod cart restarts active", "red money cart outlier active", "red prod cart outlier suppressed"])
+    expect("harm pages", list_pages, ["trigger cart · harm: pro"])
+    expect("and only the rest goes to the chat", lambda: {body["commonLabels"]["kind"] for body in got["/teams"]}, {"outlier", "incident"})
     green.run("--dismiss-service=cart", "--for=1h")
-    expect("the dismissal of its service ends the page", lambda: list_pages()[1:], ["resolve cart · shop.spin"])
+    expect("the dismissal of its service ends the page", lambda: list_pages()[1:], ["resolve cart · harm: pro"])
     clock.set(time.time())
     expect("a test message shows the answer", lambda: [it["answer"] for it in green.run("--test-receivers")["receivers"]], ["200 OK"])
     expect("and takes the same route", lambda: list_pages()[2:], ["trigger This is a test m"])

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the chart on a real Kubernetes node (scripts/lib/kube-node.sh), and runs the scenarios of kubernetes/installations.py.
-# Arguments, or the variable SCENARIOS, select scenarios: manual, upgrade, single, trial, cluster, profiler, teams, policy, mtls.
+# Arguments, or the variable SCENARIOS, select scenarios: manual, upgrade, single, trial, cluster, profiler, deaths, teams, policy, mtls.
 # FLAMELAKE_BIN: the server, which goes into the image. FLAMELAKE_PREVIOUS: the server of the last release, which is otherwise built.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -66,7 +66,7 @@ for image in $others; do
     */versitygw:*) [ ! -x "$versitygw" ] || $node image "$image" '"Entrypoint": ["versitygw"]' "$versitygw" busybox ;;
   esac
 done
-if is_selected profiler teams; then
+if is_selected profiler deaths teams; then
   scripts/lib/install-tools.sh collector
   $node image "$registry/otel/opentelemetry-collector-ebpf-profiler:0.165.0" '"Entrypoint": ["otelcol"]' "$tools/otelcol"
   $node image "$registry/acme/shop:1.4.2" '"User": "65532:65532", "Entrypoint": ["sleep", "3600"]' busybox

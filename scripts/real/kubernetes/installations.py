@@ -12,6 +12,7 @@ from collections.abc import Callable
 from chart_runbooks import RULES, environment, manual_block, run_runbooks
 from closed_ports import mtls, policy
 from controllers import enforced_policies
+from deaths import deaths
 from helm_release import CHART, POOL, Release, prepare_node, require, run, wait_until
 from manual_stories import manual, upgrade
 from profiler import profiler
@@ -150,7 +151,8 @@ def lose_etcd_volumes(release: Release, ledger: Ledger) -> None:
 
 
 def main() -> int:
-    scenarios: dict[str, Callable[[Release], None]] = {scenario.__name__: scenario for scenario in (manual, upgrade, single, trial, cluster, profiler, teams, policy, mtls)}
+    known = (manual, upgrade, single, trial, cluster, profiler, deaths, teams, policy, mtls)
+    scenarios: dict[str, Callable[[Release], None]] = {scenario.__name__: scenario for scenario in known}
     names = sys.argv[1:] or list(scenarios)
     if unknown := set(names) - set(scenarios):
         sys.exit(f"unknown scenarios {sorted(unknown)}: use {', '.join(scenarios)}")

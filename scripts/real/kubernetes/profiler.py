@@ -9,6 +9,7 @@ import ssl
 import subprocess
 import urllib.parse
 import urllib.request
+from collections.abc import Callable
 
 from helm_release import Object, Release, require, run, wait_until
 
@@ -31,7 +32,8 @@ def create_secrets(release: Release) -> tuple[str, ssl.SSLContext]:
     return token, context
 
 
-def profiler(release: Release) -> None:
+def install_profiler(release: Release) -> Callable[[str], Object]:
+    """Returns a function that reads a path of the API."""
     run("kubectl", "label", "--overwrite", "namespace", release.namespace, "pod-security.kubernetes.io/enforce=privileged")
     token, context = create_secrets(release)
     release.install("values.yaml", {
@@ -40,23 +42,36 @@ def profiler(release: Release) -> None:
         "profiler": {"enabled": True, "tenant": "team-a", "token": {"existingSecret": {"name": "tokens"}},
                      "config": {"receivers": {"otlp": {"protocols": {"grpc": {"endpoint": "0.0.0.0:4317"}}}},
                                 "service": {"pipelines": {"profiles": {"receivers": ["otlp"]}}}}}})
+    release.kubectl("rollout", "status", "daemonset/flamelake-profiler", "--timeout=120s")
+
+    def get(path: str) -> Object:
+        url = release.url("flamelake").replace("http", "https") + path
+        with urllib.request.urlopen(urllib.request.Request(url, headers={"authorization": f"Bearer {token}"}), context=context, timeout=60) as answer:
+            return json.load(answer)
+    return get
+
+
+def start_reporter(release: Release, pod: Object) -> subprocess.Popen[bytes]:
+    """Reports samples of the pod's present container."""
+    agent = release.get("pods", "--selector=app.kubernetes.io/component=profiler")["items"][0]["status"]["podIP"]
+    container = pod["status"]["containerStatuses"][0]["containerID"].split("://")[1]
+    return subprocess.Popen([os.environ["REPORT"], f"{agent}:4317", container])
+
+
+def profiler(release: Release) -> None:
+    get = install_profiler(release)
     release.kubectl("create", "deployment", "shop", f"--image={os.environ['REGISTRY']}/acme/shop:1.4.2")
     release.kubectl("patch", "deployment", "shop", '--patch={"spec": {"template": {"spec": {"tolerations": [{"operator": "Exists"}]}}}}')
     release.kubectl("rollout", "status", "deployment/shop", "--timeout=120s")
-    release.kubectl("rollout", "status", "daemonset/flamelake-profiler", "--timeout=120s")
     pods = release.get("pods", "--selector=app=shop", "--field-selector=status.phase=Running")["items"]
     pod = max(pods, key=lambda pod: "deletionTimestamp" not in pod["metadata"])
-    agent = release.get("pods", "--selector=app.kubernetes.io/component=profiler")["items"][0]["status"]["podIP"]
-    container = pod["status"]["containerStatuses"][0]["containerID"].split("://")[1]
 
     def read(query: str, group_by: list[str]) -> Object:
         parameters = urllib.parse.urlencode({"query": query, "groupBy": group_by, "include": "functions", "limit": 1000}, doseq=True)
-        url = f"{release.url('flamelake').replace('http', 'https')}/api/v1/readings?{parameters}"
-        with urllib.request.urlopen(urllib.request.Request(url, headers={"authorization": f"Bearer {token}"}), context=context, timeout=60) as answer:
-            return json.load(answer)
+        return get(f"/api/v1/readings?{parameters}")
 
     shop = 'cpu{service_name="shop"}'
-    with subprocess.Popen([os.environ["REPORT"], f"{agent}:4317", container]) as reporter:
+    with start_reporter(release, pod) as reporter:
         try:
             wait_until(lambda: read(shop, [])["total"]["profiles"] >= 8, "the pod has eight profiles")
         finally:
