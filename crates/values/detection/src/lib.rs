@@ -7,6 +7,7 @@ pub mod incident;
 pub mod watch;
 pub mod waste;
 mod climb;
+mod reset;
 mod fading;
 mod peers;
 pub mod finding;

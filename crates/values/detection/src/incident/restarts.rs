@@ -15,6 +15,7 @@ use super::stacks::{CallTree, StretchStacks};
 use super::verdict::{Baseline, Restarts, Symptom, Verdict};
 use super::{AWAY_MAX, COMPARED, FILLING, MOST, NOTABLE, RECENT, SEAM_SLACK_MS, STEADY};
 use crate::climb::{Climb, levels_off, measure_jitter};
+use crate::reset::Fall;
 
 /// A deploy and its rollback make two breaks, so a loop needs more.
 const BREAKS_MIN: usize = 3;
@@ -24,8 +25,8 @@ const CLEAR_BREAKS_MIN: usize = 2;
 const SERIES_GAP_MAX: usize = 15;
 /// A pod is calm once it has run for this multiple of the time between its breaks.
 const OVERDUE: f64 = 2.0;
-/// After a pause, a heap that is smaller by this factor is that of a new process. The mean of a minute hides part of the fall.
-const FRESH_HEAP: f64 = 1.5;
+/// From one minute to the next, a collection can free this share of a heap.
+const COLLECTED_SHARE: f64 = 1.0 / 3.0;
 /// A heap has outgrown a healthy one at this factor. Up to there, it can be garbage that awaits its collection.
 const OUTGROWN: f64 = 2.0;
 
@@ -278,9 +279,12 @@ impl<'a> PodLife<'a> {
 
     /// The minute of a restart can have heaps of both processes, so its neighbours count too.
     fn has_heap_fallen(&self, minute: usize) -> bool {
-        let last = highest(&Vec::from_iter(self.list_heaps(0..minute + 1).into_iter().rev().take(2)));
-        let first = lowest(&self.list_heaps(minute..minute + 2));
-        last >= (FRESH_HEAP * first).max(first + self.find_least_growth())
+        let earlier = self.list_heaps(0..minute + 1);
+        let from = highest(&earlier[earlier.len().saturating_sub(2)..]);
+        // The first minute of the pod has a process that was still starting.
+        let lowest_before = lowest(earlier.get(1..).unwrap_or_default());
+        let fall = Fall { lowest: lowest_before, from, to: lowest(&self.list_heaps(minute..minute + 2)) };
+        fall.is_reset(self.find_least_growth().max(COLLECTED_SHARE * from))
     }
 
     /// Whether the heap was still climbing at the end of a process's `life`, or had grown far beyond that of a healthy process.

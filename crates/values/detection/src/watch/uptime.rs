@@ -1,21 +1,16 @@
 //! Splits the memory usage of a process into *uptimes*, the periods between restarts, and measures how it climbs in each.
-//!
-//! A pod keeps its labels when it is killed, so a restart is recognised by its effect: most of what was gained is lost at once.
 
 use flamelake_model::HOUR_MS;
 
 use super::fleet::TimeSpan;
 use crate::climb::{Climb, measure_jitter};
+use crate::reset::Fall;
 
 /// The shortest uptime that is examined. In a shorter one, a filling cache cannot be distinguished from a leak.
 pub(super) const UPTIME_MIN_MS: i64 = 3 * HOUR_MS / 2;
-/// A drop in usage counts as a restart if it exceeds all three of these thresholds:
-///
-/// - `LOST_OF_GAIN` times the growth since the last restart,
-/// - `LOST_OF_LEVEL` times the usage before the drop,
-/// - `LOST_OF_JITTER` times the median change between consecutive points.
-const LOST_OF_GAIN: f64 = 0.6;
+/// A drop is noise up to this share of the usage before it.
 const LOST_OF_LEVEL: f64 = 0.1;
+/// It is also noise up to this multiple of the median change between consecutive points.
 const LOST_OF_JITTER: f64 = 6.0;
 
 /// The time span of one ten-minute interval, and the memory or goroutine usage of a process within it.
@@ -46,10 +41,10 @@ pub(super) fn cut_uptimes(process: usize, levels: &[CellLevel]) -> Vec<Uptime> {
         // the restart. Use the lower of the points at `at - 2` and `at - 3`, so that the end of a single spike does not look like a
         // restart.
         let high = value(at.saturating_sub(2).max(start)).min(value(at.saturating_sub(3).max(start)));
-        let lost = high - value(at);
-        let least = (LOST_OF_GAIN * (high - lowest)).max(LOST_OF_LEVEL * high).max(LOST_OF_JITTER * jitter);
+        let fall = Fall { lowest, from: high, to: value(at) };
+        let noise = (LOST_OF_LEVEL * high).max(LOST_OF_JITTER * jitter);
         // The next point must be low too, so that a single dip does not count.
-        if at > start + 1 && lost > least && high - value(at + 1) > lost / 2.0 {
+        if at > start + 1 && fall.is_reset(noise) && value(at + 1) < f64::midpoint(fall.from, fall.to) {
             uptimes.push(Uptime::new(process, &levels[start..at], [start > 0, true], jitter));
             start = at;
             lowest = f64::INFINITY;
