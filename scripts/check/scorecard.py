@@ -60,7 +60,7 @@ def list_mistakes(url: str, look: Look, seconds: int) -> Iterator[str]:
     marks = ask(url, "overview/marks", look, seconds)["marks"]
     mark: Json = marks[0] if marks else {"kind": "", "is_fault": False, "text": ""}
     first = mark
-    if "harm" in mark and (not truth.is_red or truth.is_whole and mark["harm"] != truth.harm):
+    if "harm" in mark and (not truth.is_red or truth.is_whole and truth.harm not in (None, mark["harm"])):
         yield f"harm {mark['harm']}: {mark['text']}"
     if mark["is_fault"] != truth.is_red:
         yield f"{'red' if mark['is_fault'] else 'not red'}: {mark['text']}"

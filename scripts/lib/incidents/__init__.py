@@ -21,8 +21,8 @@ class Truth:
     """Whether all about the service is known, so that the overview must have no other fault."""
     function: str = ""
     """A pattern for the first function of the row. If it is empty, that function must match one of the names."""
-    harm: str = ""
-    """The harm that the mark must have. If it is empty, a healthy service and a whole truth must have none."""
+    harm: str | None = ""
+    """The harm that the mark must have. If it is empty, a healthy service and a whole truth must have none. None is for a fault near the threshold."""
     false_finding: str = ""
     """The kind of a finding that the slower check is known to report wrongly."""
 

@@ -125,7 +125,7 @@ def loop_and_die(at: Moment) -> Activity | None:
     return None if is_sick and at.is_in_last(4) else Activity(0.3).add(LOOP, is_sick)
 
 
-def fault(kind: str, *names: str, harm: str = "") -> Truth:
+def fault(kind: str, *names: str, harm: str | None = "") -> Truth:
     return Truth(True, kind, names, is_whole=True, harm=harm)
 
 
@@ -220,7 +220,7 @@ FAULTS = [
     Story("wait-among-idle", lambda at: serve_with_pool(0.3, lambda _: 0.01 + 0.5 * has_begun(at)).add(WORKER, 100, "block"), fault("waiting", "QueryContext")),
     Story("young-leak", lambda at: hold(140 + 40 * max(0, at.minute + 16)), fault("growth", "main.remember", harm="exhaustion")),
     Story("leak", lambda at: hold(5 * (at.minute + 100) * (at.pod == 1)), fault("growth", "on pod-1", "main.remember", harm="exhaustion"), pods=3),
-    Story("slow-leak", lambda at: hold(400 + 3 * max(0, at.minute + 70)), fault("growth", "main.remember"), minutes=200),
-    Story("replaced-pods", leak_until_replaced, fault("growth", "main.remember"), earlier_days=1, minutes=200),
-    Story("garbage", make_garbage, fault("rise", "garbage collector", "main.copyAll"), pods=1),
+    Story("slow-leak", lambda at: hold(400 + 3 * max(0, at.minute + 70)), fault("growth", "main.remember", harm=None), minutes=200),
+    Story("replaced-pods", leak_until_replaced, fault("growth", "main.remember", harm=None), earlier_days=1, minutes=200),
+    Story("garbage", make_garbage, fault("rise", "garbage collector", "main.copyAll", harm="exhaustion"), pods=1),
 ]
