@@ -20,12 +20,20 @@ pub const JOB_LABELS: [&str; 6] =
 
 /// The labels by which alerts name a workload of Kubernetes. The names of its pods begin with its own.
 pub const WORKLOAD_LABELS: [&str; 9] = [
-    "deployment", "statefulset", "daemonset", "workload", "k8s.deployment.name", "k8s_deployment_name", "kube_deployment",
-    "k8s.statefulset.name", "k8s_statefulset_name",
+    "deployment",
+    "statefulset",
+    "daemonset",
+    "workload",
+    "k8s.deployment.name",
+    "k8s_deployment_name",
+    "kube_deployment",
+    "k8s.statefulset.name",
+    "k8s_statefulset_name",
 ];
 
 /// The labels by which alerts name a service, in order of preference.
-pub const SERVICE_LABELS: [&str; 6] = ["service_name", "service.name", "service", "app", "app_kubernetes_io_name", "job"];
+pub const SERVICE_LABELS: [&str; 6] =
+    ["service_name", "service.name", "service", "app", "app_kubernetes_io_name", "job"];
 
 /// The kind of information that a label gives about a process or a sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

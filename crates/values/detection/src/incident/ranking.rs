@@ -27,8 +27,10 @@ enum Part {
 impl Verdict {
     /// Whether a `companion` is a trouble of its own. A function that was already costly can begin to leak.
     fn is_other_trouble(&self, companion: &Self) -> bool {
-        let is_effect = companion.cause.is_collector || [self, companion].iter().any(|it| !it.trouble_kind().is_excess());
-        let is_same = companion.trouble_kind() == self.trouble_kind() || self.to_trouble().is_same(companion.to_trouble());
+        let is_effect =
+            companion.cause.is_collector || [self, companion].iter().any(|it| !it.trouble_kind().is_excess());
+        let is_same =
+            companion.trouble_kind() == self.trouble_kind() || self.to_trouble().is_same(companion.to_trouble());
         companion.kind().is_fault() && !is_effect && !is_same
     }
 

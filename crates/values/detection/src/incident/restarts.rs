@@ -128,7 +128,8 @@ impl<'a> RestartSigns<'a> {
     /// A look at an earlier moment knows nothing about the server's own gaps.
     fn was_listening(self, minute: usize) -> bool {
         let from_ms = self.main.to_span(minute..minute).from_ms;
-        self.listening_since_ms.is_none_or(|since_ms| !(from_ms..self.main.span.until_ms + MINUTE_MS).contains(&since_ms))
+        self.listening_since_ms
+            .is_none_or(|since_ms| !(from_ms..self.main.span.until_ms + MINUTE_MS).contains(&since_ms))
     }
 
     fn was_steady_yesterday(self) -> bool {
@@ -144,7 +145,8 @@ impl<'a> PodLife<'a> {
         let kinds = [signs.main].into_iter().chain(signs.others);
         let kinds = Vec::from_iter(kinds.filter_map(|kind| Some((kind, kind.pods.get(id)?))));
         let minutes = 0..signs.main.count_minutes();
-        let mut is_profiled = Vec::from_iter(minutes.clone().map(|at| kinds.iter().any(|(_, pod)| pod.is_profiled[at])));
+        let mut is_profiled =
+            Vec::from_iter(minutes.clone().map(|at| kinds.iter().any(|(_, pod)| pod.is_profiled[at])));
         let born = is_profiled.iter().position(|it| *it)?;
         let last = is_profiled.iter().rposition(|it| *it)?;
         let steady = kinds.iter().find(|(kind, pod)| kind.shows_gaps(pod)).map(|(_, pod)| *pod);

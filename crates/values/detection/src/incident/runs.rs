@@ -72,9 +72,8 @@ impl Runs {
         for run in runs {
             let latest = ends.range(..=(run.from_ms + SEAM_SLACK_MS, usize::MAX)).next_back().copied();
             // Beside running processes, one that begins much later is an addition.
-            let is_replaced = |end: &(i64, usize)| {
-                Some(end) == ends.last() || run.from_ms <= end.0 + REPLACED_WITHIN_MS
-            };
+            let is_replaced =
+                |end: &(i64, usize)| Some(end) == ends.last() || run.from_ms <= end.0 + REPLACED_WITHIN_MS;
             let place = match latest.filter(is_replaced) {
                 Some((until_ms, place)) => {
                     ends.remove(&(until_ms, place));

@@ -55,7 +55,7 @@ impl TimeSpan {
     }
 
     /// Returns the shortest span that contains both this span and `other`.
-    pub(super) fn join(self, other: Self) -> Self {
+    pub(crate) fn join(self, other: Self) -> Self {
         Self::new(self.from_ms.min(other.from_ms), self.until_ms.max(other.until_ms))
     }
 

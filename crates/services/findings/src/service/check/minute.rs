@@ -8,8 +8,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use flamelake_config::Limits;
 use flamelake_detection::finding::{Finding, FindingState, FindingsOverview, TroubleKind};
-use flamelake_detection::incident::recovery::{Course, RecentProfiles};
 use flamelake_detection::incident::HISTORY;
+use flamelake_detection::incident::recovery::{Course, RecentProfiles};
 use flamelake_detection::overview::FirstLead;
 use flamelake_model::{DAY_MS, MINUTE_MS, StatusError, TenantId};
 use flamelake_query_api::{

@@ -219,7 +219,8 @@ impl FindingsService {
         let until_ms = start_of_minute(self.now_ms());
         let arrivals = (self.deps.read_arrivals)(tenant.clone()).await;
         let hearing = &Hearing::new(until_ms, arrivals, find_listening_start_ms(&known, self.started_ms));
-        let task = MinuteTask { tenant, until_ms, limits: &self.deps.limits.for_tenant(tenant), known: &known, hearing };
+        let task =
+            MinuteTask { tenant, until_ms, limits: &self.deps.limits.for_tenant(tenant), known: &known, hearing };
         let found = self.deps.incidents.0.check(task, &mut state.memory).await?;
         self.report_failures(tenant, &known, &found);
 

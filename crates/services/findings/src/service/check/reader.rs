@@ -128,7 +128,11 @@ impl ProfileReader {
     }
 
     /// Lists the combinations of values that the tenant's profiles have for some labels.
-    pub(crate) async fn list_label_sets(&self, names: Vec<String>, span: TimeSpan) -> Result<BTreeSet<Labels>, StatusError> {
+    pub(crate) async fn list_label_sets(
+        &self,
+        names: Vec<String>,
+        span: TimeSpan,
+    ) -> Result<BTreeSet<Labels>, StatusError> {
         let Some(selection) = self.select(None, &Selector::all(), span) else { return Ok(BTreeSet::new()) };
         let query = Query::new(selection, kind::LabelSets { names });
         let PartialResult::LabelSets(sets) = self.read(query).await? else { return Err(mismatch()) };

@@ -106,7 +106,8 @@ impl FindingsDocument {
         firings.retain(|firing| now_ms < firing.received_ms + FOLLOW_UP_MS + STALE_MS);
         firings.drain(..firings.len().saturating_sub(FIRINGS_MAX));
         for firing in firings.iter_mut().filter(|it| it.finding.is_none() && it.is_followed(now_ms)) {
-            firing.finding = self.find_cause(&firing.service, &firing.namespace, now_ms).map(|it| it.finding.id.clone());
+            firing.finding =
+                self.find_cause(&firing.service, &firing.namespace, now_ms).map(|it| it.finding.id.clone());
             if let Some(stored) = firing.finding.as_ref().and_then(|id| self.find_mut(id)) {
                 stored.record(FindingEventKind::Alerted, now_ms).detail.clone_from(&firing.name);
             }

@@ -50,7 +50,11 @@ impl Entry {
         let details = row.details.filter(|_| news != News::End);
         Self {
             tenant: tenant.clone(),
-            delivery: Delivery::Finding { id: stored.finding.id.clone(), told: news.to_told(stored, now_ms), labels: None },
+            delivery: Delivery::Finding {
+                id: stored.finding.id.clone(),
+                told: news.to_told(stored, now_ms),
+                labels: None,
+            },
             news,
             has_harm: stored.finding.harm.is_some(),
             is_incident: stored.finding.kind.is_incident(),

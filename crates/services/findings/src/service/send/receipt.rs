@@ -66,7 +66,8 @@ impl Delivery {
                 let Some(stored) = document.find_mut(id) else { return };
                 stored.note_told(receiver, *told);
                 // The finding may have gained harm during the request.
-                let is_current = |it: &BTreeMap<String, String>| it.contains_key(HARM_LABEL) == stored.finding.harm.is_some();
+                let is_current =
+                    |it: &BTreeMap<String, String>| it.contains_key(HARM_LABEL) == stored.finding.harm.is_some();
                 let labels = labels.clone().filter(is_current);
                 stored.alerted = stored.alerted.take().or(labels);
             }

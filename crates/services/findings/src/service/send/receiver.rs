@@ -84,12 +84,10 @@ impl Receivers {
     /// `webhook` applies unless the tenant has its own.
     pub(super) fn list(limits: &Limits, webhook: Vec<Receiver>, tenant: &TenantId) -> Self {
         let mut all = Self::default();
-        all.add(
-            match limits.findings_webhook_url.expose().trim() {
-                "" => Ok(webhook),
-                own => Receiver::from_webhook("findings.tenant-webhook-url", own, ""),
-            },
-        );
+        all.add(match limits.findings_webhook_url.expose().trim() {
+            "" => Ok(webhook),
+            own => Receiver::from_webhook("findings.tenant-webhook-url", own, ""),
+        });
         for config in &limits.findings_receivers {
             let name = config.name.trim();
             let parsed = match name.is_empty() || name == "*" || all.valid.iter().any(|known| known.name == name) {

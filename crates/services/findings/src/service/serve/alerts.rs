@@ -79,7 +79,11 @@ impl FindingsService {
         Ok(AlertExplanation {
             service: service.to_owned(),
             text: format!("{name} {}.", explanation.describe(service, |stored| self.write_line(tenant, stored))),
-            finding: if let Explanation::Finding(stored) = explanation { stored.finding.id.clone() } else { String::new() },
+            finding: if let Explanation::Finding(stored) = explanation {
+                stored.finding.id.clone()
+            } else {
+                String::new()
+            },
         })
     }
 

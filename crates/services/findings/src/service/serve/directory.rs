@@ -58,7 +58,8 @@ impl Directory {
         let namespace = find_label(alert, Namespace);
         let container = find_label(alert, Container);
         let by_name = |name: &str| Vec::from_iter(self.by_name.get(name).into_iter().flatten());
-        let of_workloads = list_values(alert, &WORKLOAD_LABELS).flat_map(|name| [by_name(name), self.list_pods_of(name)]);
+        let of_workloads =
+            list_values(alert, &WORKLOAD_LABELS).flat_map(|name| [by_name(name), self.list_pods_of(name)]);
         let of_pod = find_label(alert, Pod).map(|pod| Vec::from_iter(self.by_pod.get(pod).into_iter().flatten()));
         let of_names = list_values(alert, &SERVICE_LABELS).chain(container).map(by_name);
 
@@ -103,7 +104,8 @@ mod tests {
             ["search", "", "", ""],
         ];
         let names = ["service_name", "k8s.namespace.name", "k8s.pod.name", "k8s.container.name"];
-        let directory = Directory::new(&profiles.map(|values| Labels::from_pairs(names.into_iter().zip(values))).into());
+        let directory =
+            Directory::new(&profiles.map(|values| Labels::from_pairs(names.into_iter().zip(values))).into());
         for (labels, expected) in [
             ("pod=checkout-5c8b-k4", Some("checkout")),
             ("pod=checkout-5c8b-k4 container=proxy", Some("envoy")),

@@ -3,6 +3,7 @@
 use flamelake_readings::topic::ProfileCategory;
 
 use super::*;
+use crate::incident::absence::Excuses;
 use crate::incident::cause::Cause;
 use crate::incident::grid::{Measure, PodId};
 use crate::incident::verdict::Restarts;
@@ -29,6 +30,7 @@ fn draw(pods: &[&str]) -> Grid {
         measure: Measure { kind: "cpu".to_owned(), title: "CPU".to_owned(), category, unit: "cores".to_owned() },
         is_state: false,
         is_from_machines: false,
+        excuses: Excuses::default(),
         pods: pods.iter().enumerate().map(to_pod).collect(),
     }
 }

@@ -168,7 +168,8 @@ fn only_many_more_waiting_requests_than_usual_are_a_pile_up() {
 #[test]
 fn cpu_time_is_harm_only_in_a_collector_that_has_most_of_it() {
     let find = |stack: &str, cores: f64| {
-        let stacks = |minute: f64| [serve(1.0, &[]), vec![(stack.to_owned(), 0.01 * step(6.0, 100.0 * cores)(minute))]].concat();
+        let stacks =
+            |minute: f64| [serve(1.0, &[]), vec![(stack.to_owned(), 0.01 * step(6.0, 100.0 * cores)(minute))]].concat();
         find_verdicts(ProfileCategory::Cpu, stacks).remove(0).harm
     };
     assert_eq!(find("runtime.gcBgMarkWorker", 1.5), Some(Harm::Exhaustion));

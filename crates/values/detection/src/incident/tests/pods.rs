@@ -42,7 +42,9 @@ fn a_pod_is_dead_until_it_is_replaced() {
 #[test]
 fn restarts_are_a_loop_from_the_third_on_and_until_the_next_is_overdue() {
     let find = |life: &str| {
-        let Symptom::Breaks(restarts) = RestartSigns::new(&draw_pods(&[life])).find_restarts()?.symptom else { return None };
+        let Symptom::Breaks(restarts) = RestartSigns::new(&draw_pods(&[life])).find_restarts()?.symptom else {
+            return None;
+        };
         Some((restarts.count, restarts.are_certain))
     };
     assert_eq!(find("#R###R###R#"), Some((3, true)));
