@@ -15,7 +15,7 @@ use super::stacks::{CallTree, StretchStacks};
 use super::verdict::{Baseline, Restarts, Symptom, Verdict};
 use super::{AWAY_MAX, COMPARED, FILLING, MOST, NOTABLE, RECENT, SEAM_SLACK_MS, STEADY};
 use crate::climb::{Climb, levels_off, measure_jitter};
-use crate::reset::Fall;
+use crate::reset::{Fall, FallContext};
 
 /// A deploy and its rollback make two breaks, so a loop needs more.
 const BREAKS_MIN: usize = 3;
@@ -283,9 +283,7 @@ impl<'a> PodLife<'a> {
     fn has_heap_fallen(&self, minute: usize) -> bool {
         let earlier = self.list_heaps(0..minute + 1);
         let from = highest(&earlier[earlier.len().saturating_sub(2)..]);
-        // The first minute of the pod has a process that was still starting.
-        let lowest_before = lowest(earlier.get(1..).unwrap_or_default());
-        let fall = Fall { lowest: lowest_before, from, to: lowest(&self.list_heaps(minute..minute + 2)) };
+        let fall = Fall { from, to: lowest(&self.list_heaps(minute..minute + 2)), context: FallContext::Pause };
         fall.is_reset(self.find_least_growth().max(COLLECTED_SHARE * from))
     }
 

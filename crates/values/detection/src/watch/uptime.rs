@@ -4,7 +4,7 @@ use flamelake_model::HOUR_MS;
 
 use super::fleet::TimeSpan;
 use crate::climb::{Climb, measure_jitter};
-use crate::reset::Fall;
+use crate::reset::{Fall, FallContext};
 
 /// The shortest uptime that is examined. In a shorter one, a filling cache cannot be distinguished from a leak.
 pub(super) const UPTIME_MIN_MS: i64 = 3 * HOUR_MS / 2;
@@ -41,7 +41,7 @@ pub(super) fn cut_uptimes(process: usize, levels: &[CellLevel]) -> Vec<Uptime> {
         // the restart. Use the lower of the points at `at - 2` and `at - 3`, so that the end of a single spike does not look like a
         // restart.
         let high = value(at.saturating_sub(2).max(start)).min(value(at.saturating_sub(3).max(start)));
-        let fall = Fall { lowest, from: high, to: value(at) };
+        let fall = Fall { from: high, to: value(at), context: FallContext::Gain(high - lowest) };
         let noise = (LOST_OF_LEVEL * high).max(LOST_OF_JITTER * jitter);
         // The next point must be low too, so that a single dip does not count.
         if at > start + 1 && fall.is_reset(noise) && value(at + 1) < f64::midpoint(fall.from, fall.to) {
