@@ -72,6 +72,11 @@ impl<'a> Chain<'a> {
         !self.callees.is_empty() || self.callers.first().is_some_and(|(_, share)| *share >= 0.5)
     }
 
+    /// Whether only the runtime is above `function`, as above the loop of a pool's thread.
+    pub(super) fn begins_thread(&self, function: FunctionId) -> bool {
+        self.functions.iter().find(|it| self.tree.functions[**it].origin != CodeOrigin::Runtime) == Some(&function)
+    }
+
     /// Returns the function that the cause is named after. `None` if the excess is spread over unrelated code.
     pub(super) fn name_cause(&self) -> Option<(FunctionId, Cause)> {
         let tree = self.tree;

@@ -1,6 +1,7 @@
 //! The control: a rise is a fault only if it clearly exceeds the growth of the work.
 
 use flamelake_model::frame_kind::FrameKind;
+use flamelake_model::package::CodeOrigin;
 use flamelake_readings::topic::ProfileCategory;
 
 use super::cause::{Cause, Chain};
@@ -116,7 +117,7 @@ impl<'a> Round<'a> {
         let verdict = Verdict { cause, before: self.before[function], now: self.now[function], ..verdict };
         let signs = HarmSigns {
             costs: of_culprit.add_up(),
-            is_in_requests: self.is_in_requests(&chain) || !work.has_known_server() && work.has_fallen(),
+            is_in_requests: self.is_in_requests(&chain) || self.seems_in_requests(&chain),
             age_at_onset: risen.rise.onset.saturating_sub(self.trial.pod.life().start),
         };
         Some((function, Some(Verdict { harm: signs.find_harm(&verdict), ..verdict })))
@@ -167,6 +168,14 @@ impl<'a> Round<'a> {
         chain.functions.iter().any(|function| FrameKind::RequestEntry.includes(self.trial.tree.name(*function)))
     }
 
+    /// Without a known server, requests wait where own code calls a library, such as a pool or a client, or where the pod does less work.
+    fn seems_in_requests(&self, chain: &Chain<'_>) -> bool {
+        let Trial { tree, work, .. } = self.trial;
+        let is_library = |function: &FunctionId| tree.functions[*function].origin == CodeOrigin::Library;
+        let calls_library = !chain.callers.is_empty() && chain.callees.iter().any(is_library);
+        !work.has_known_server() && (calls_library || work.has_fallen())
+    }
+
     /// Whether a thread only waits for work, as an acceptor or a worker of a pool does. Such a wait is outside of requests, and is not new.
     fn is_idle_thread(&self, chain: &Chain<'_>, function: FunctionId) -> bool {
         let Trial { tree, work, grid, .. } = self.trial;
@@ -183,8 +192,8 @@ impl<'a> Round<'a> {
         let [in_requests, _] = tree.keep_stacks(self.sides, serves).add_up();
         match in_requests > 0.0 || work.has_known_server() {
             true => !is_new || before >= find_least_change(&grid.measure.unit),
-            // Without a known server, the wait may be in a request after all. Only less work shows that it is not.
-            false => !is_new && work.has_fallen(),
+            // Without a known server, the wait may be in a request after all. It is not if there is less work, or if no server calls it.
+            false => !is_new && (work.has_fallen() || chain.begins_thread(function)),
         }
     }
 }

@@ -28,7 +28,7 @@ const COLLECTOR_CORES_MIN: f64 = 0.5;
 pub(super) struct HarmSigns {
     /// The cost of the code with the largest excess, before and now. Beside the holder of a pool, it has those who wait for the pool.
     pub(super) costs: [f64; 2],
-    /// Whether that code serves requests. Without a known server, less work in the pod is the evidence.
+    /// Whether that code serves requests.
     pub(super) is_in_requests: bool,
     /// For how many minutes the pod had run before the onset.
     pub(super) age_at_onset: usize,

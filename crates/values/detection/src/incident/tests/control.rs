@@ -118,6 +118,16 @@ fn a_longer_wait_counts_only_in_requests() {
 }
 
 #[test]
+fn without_a_known_server_a_longer_wait_counts_unless_it_is_in_the_loop_of_a_thread() {
+    let find = |stack: &str| {
+        let cpu = |_| vec![("main.loop;main.handle".to_owned(), 0.3)];
+        find_verdicts_beside(cpu, ProfileCategory::Waiting, |minute| vec![(stack.to_owned(), step(6.0, 4.0)(minute))])
+    };
+    assert_eq!(summarise(&find("main.loop;library.park")), []);
+    assert_eq!(summarise(&find("main.loop;main.handle;library.park")), [(Symptom::Rise, "main.handle")]);
+}
+
+#[test]
 fn a_thread_that_also_runs_more_is_not_idle() {
     let resume = |cost: f64| vec![("main.resume;library.park".to_owned(), cost)];
     let cpu = |minute| [serve(1.0, &[]), resume(0.01 * step(6.0, 2.0)(minute))].concat();
