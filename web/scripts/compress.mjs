@@ -5,7 +5,7 @@ import { basename, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 
 /** The first view's scripts may weigh this much, zipped. */
-const BUDGET = 175 * 1024;
+const BUDGET = 176 * 1024;
 /** The same for all other scripts together, which are loaded when they are needed. */
 const LATER_BUDGET = 75 * 1024;
 

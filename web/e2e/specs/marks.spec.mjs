@@ -148,3 +148,29 @@ test('the chart of a kind in trouble is large and has an axis', async ({ open })
   expect((await chart.boundingBox()).height).toBeGreaterThan(120);
   await expectAccessible(page, 'a kind in trouble');
 });
+
+test('the link in an alert of the team says what is known of its service', async ({ open }) => {
+  const page = await open('alert=alertname=Slow%3Cb%3E,pod=large-1,');
+  await expect(page.locator('.notice').filter({ hasText: 'Your alert' })).toContainText('Slow<b> is about large');
+  await page.getByRole('button', { name: 'Open the service' }).click();
+  await expect.poll(() => state(page).get('service')).toBe('large');
+});
+
+test('harm comes first and only it is red, and a stall is one row', async ({ open }) => {
+  const page = await open('');
+  await page.route('**/api/v1/overview/marks*', async (route) => {
+    const json = await (await route.fetch()).json();
+    const find = (name) => json.findings.find(({ service }) => service === name);
+    const stalled = ['a', 'b', 'c'].map((service) => ({ ...find('stopped'), service, is_part_of_stall: true }));
+    await route.fulfill({
+      json: { ...json, findings: [...stalled, find('looping'), { ...find('uneven'), harm: 'pile_up' }] },
+    });
+  });
+  await page.reload();
+  await expect(page.locator('.finding-service b')).toHaveText(['uneven', '3 services', 'looping']);
+  const badges = page.locator('.finding .badge');
+  await expect(badges.first()).toHaveText('Pile-up');
+  const colours = await badges.evaluateAll((all) => all.map((badge) => getComputedStyle(badge).color));
+  expect(colours.map((colour) => colour === colours[0])).toEqual([true, false, false]);
+  await expectAccessible(page, 'the start page with harm');
+});

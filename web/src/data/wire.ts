@@ -37,6 +37,43 @@ export interface components {
             /** @description Limits the result to this tenant. For usage, it can also be a pattern, whose tenants are added up. */
             tenant?: string | null;
         };
+        /** @description What the profiles show at present of the service that an alert is about. */
+        AlertExplanation: {
+            /** @description The id of the finding that coincides with the alert. Empty if there is none. */
+            finding: string;
+            /** @description The service. Empty if the labels fit none. */
+            service: string;
+            /** @description One sentence of plain text. */
+            text: string;
+        };
+        /** @description What the webhooks of Alertmanager and Grafana post. Other fields are ignored. */
+        AlertGroup: {
+            /** @description The alerts that fire, or have just ended. */
+            alerts: components["schemas"]["PostedAlert"][];
+        };
+        /** @description What became of the posted alerts. */
+        AlertReceipt: {
+            /**
+             * Format: uint
+             * @description The number of alerts that will be answered.
+             */
+            accepted: number;
+            /**
+             * Format: uint
+             * @description The number of alerts that repeat a known firing, or have its name and service.
+             */
+            known: number;
+            /**
+             * Format: uint
+             * @description The number of alerts beyond the limit of a storm. They are answered if they are posted again later.
+             */
+            left_out: number;
+            /**
+             * Format: uint
+             * @description The number of alerts that have ended, are older than a day, are Flamelake's own, or are about no checked service.
+             */
+            passed_over: number;
+        };
         /** @description The cost of one part of the selected profiles, such as a function, a package or a source line. */
         Amount: {
             /**
@@ -268,6 +305,11 @@ export interface components {
              * @description Number of services that have too few hours of profiles to show a leak.
              */
             leaks_too_early: number;
+            /**
+             * Format: int64
+             * @description When the server last restarted, or refused pushes for a limit of the tenant. Earlier gaps in profiles are not incidents.
+             */
+            listening_since_ms?: number | null;
             /**
              * Format: uint
              * @description Number of releases of the last seven days that passed or failed.
@@ -760,6 +802,11 @@ export interface components {
             /** @description The library or runtime function that has most of the additional cost. The grown function calls it directly or through other libraries. It can be empty. */
             spent_in: string;
         };
+        /** @description The query parameters of `GET /api/v1/findings/explanation`. */
+        ExplanationParameters: {
+            /** @description The labels of an alert, such as `namespace=shop,pod=cart-0`. */
+            labels?: string;
+        };
         /** @description A problem that the server has found in the profiles of one service. */
         Finding: {
             /**
@@ -798,10 +845,14 @@ export interface components {
             found_ms: number;
             /** @description The function that best explains the finding. Empty if the cost of all code grew evenly. */
             function: string;
+            /** @description The harm that the profiles have proved. It stays until the finding is over. */
+            harm?: components["schemas"]["Harm"] | null;
             /** @description Identifies the finding within its tenant. It consists of hexadecimal digits, and never changes. */
             id: string;
             /** @description False if the problem is older than `since_ms`, because it is older than the profiles that were read. */
             is_onset_known: boolean;
+            /** @description Whether this is the silence of one service in a tenant whose services have all fallen silent. The cause is then a common one. */
+            is_part_of_stall?: boolean;
             /** @description The category of the finding. */
             kind: components["schemas"]["FindingKind"];
             /** @description Labels for routing alerts, such as `namespace`. Only labels that all affected processes share are included. */
@@ -887,16 +938,16 @@ export interface components {
             at_ms: number;
             /** @description The person or the token that did it, if the server knows them. */
             by?: string;
-            /** @description The name of the receiver for `sent` and `end_sent`, and the reason for `dismissed`. */
+            /** @description The name of the receiver for `sent` and `end_sent`, that of the alert for `alerted`, and the reason for `dismissed`. */
             detail?: string;
             /** @description What happened. */
             kind: components["schemas"]["FindingEventKind"];
         };
         /**
-         * @description What happened to a finding. `opened`: A check found the trouble, for the first time or again. `worsened`: The trouble has become much worse. `sent`: A receiver has accepted the finding. `dismissed`: The finding or its service was dismissed. `restored`: The dismissal has ended, or was undone. `resolved`: The trouble is over. `end_sent`: A receiver has accepted the end. `other`: An event that only a later release knows.
+         * @description What happened to a finding. `opened`: A check found the trouble, for the first time or again. `worsened`: The trouble has become much worse, or has gained harm. `sent`: A receiver has accepted the finding. `alerted`: One of the team's own alerts fired for the service at the same time. `dismissed`: The finding or its service was dismissed. `restored`: The dismissal has ended, or was undone. `resolved`: The trouble is over. `end_sent`: A receiver has accepted the end. `other`: An event that only a later release knows.
          * @enum {string}
          */
-        FindingEventKind: "opened" | "worsened" | "sent" | "dismissed" | "restored" | "resolved" | "end_sent" | "other";
+        FindingEventKind: "opened" | "worsened" | "sent" | "alerted" | "dismissed" | "restored" | "resolved" | "end_sent" | "other";
         /**
          * @description The category of a finding. `regression`: A function costs more than it did, even after correcting for more or fewer requests. `leak`: Memory or goroutines keep growing. `outlier`: One process costs more than its peers. `advice`: A known pattern of wasted CPU time. Advice never triggers an alert. `incident`: For some minutes, a function has cost far more than usual, or the service has stopped. `restarts`: Processes keep restarting, or their profiles keep breaking off.
          * @enum {string}
@@ -908,7 +959,7 @@ export interface components {
             checked: components["schemas"]["Checked"];
             /** @description The dismissals of whole services that are in force. */
             dismissals?: components["schemas"]["Dismissal"][];
-            /** @description Open findings come first. Within a state, the order is restarts, incidents, leaks, regressions, outliers and advice, each by cost. */
+            /** @description Open findings come first. Within a state, the order is harm, restarts, incidents, leaks, regressions, outliers and advice, each by cost. */
             findings: components["schemas"]["Finding"][];
             /** @description Warnings, such as one of the kind `receiver_failing` for each receiver that does not get its findings. */
             notes?: components["schemas"]["Note"][];
@@ -1162,6 +1213,11 @@ export interface components {
              */
             growth: number;
         };
+        /**
+         * @description Why a trouble deserves to wake a person. CPU cost alone is never harm, and neither is the absence of profiles. `restarts`: Processes are known to keep dying. `pile_up`: Requests queue behind a lock, a pool or a call. `exhaustion`: Memory or goroutines climb without bound, or the garbage collector takes most of a pod's time.
+         * @enum {string}
+         */
+        Harm: "restarts" | "pile_up" | "exhaustion";
         /** @description The health status that a member reports about itself. */
         Health: {
             /** Format: uint64 */
@@ -1294,6 +1350,8 @@ export interface components {
             change: string;
             /** @description The id of the open incident that reports the same problem, if there is one. */
             finding?: string;
+            /** @description The harm that the profiles prove, while it goes on. */
+            harm?: components["schemas"]["Harm"] | null;
             /** @description What was noticed. */
             kind: components["schemas"]["LeadKind"];
             /** @description The costliest line of the function in `to.function`. */
@@ -1372,6 +1430,8 @@ export interface components {
             change: string;
             /** @description The function that `text` blames. It can be empty. */
             function: string;
+            /** @description The harm that the profiles prove for any trouble of the service. */
+            harm?: components["schemas"]["Harm"] | null;
             /** @description Whether something is wrong. It is false for more work and for a warm-up. */
             is_fault: boolean;
             /** @description The kind of the lead, or `pod` for a rise of one pod. */
@@ -1577,6 +1637,17 @@ export interface components {
              * @description The cost of the function, in the same unit as the total of its measurement, such as cores.
              */
             value: number;
+        };
+        /** @description One alert of a team. */
+        PostedAlert: {
+            /** @description The name in `alertname`, and the labels that show the service. */
+            labels?: {
+                [key: string]: string;
+            };
+            /** @description When it began to fire, in RFC 3339. */
+            startsAt?: string;
+            /** @description `firing` or `resolved`. */
+            status?: string;
         };
         /** @description The prices of CPU time and memory that are assumed for a tenant. */
         Prices: {
@@ -3068,6 +3139,9 @@ export interface components {
 export type ActiveCount = components['schemas']['ActiveCount'];
 export type AdminChange = components['schemas']['AdminChange'];
 export type AdminParameters = components['schemas']['AdminParameters'];
+export type AlertExplanation = components['schemas']['AlertExplanation'];
+export type AlertGroup = components['schemas']['AlertGroup'];
+export type AlertReceipt = components['schemas']['AlertReceipt'];
 export type Amount = components['schemas']['Amount'];
 export type BinaryRow = components['schemas']['BinaryRow'];
 export type CallGraph = components['schemas']['CallGraph'];
@@ -3102,6 +3176,7 @@ export type Evidence = components['schemas']['Evidence'];
 export type ExcludedBlock = components['schemas']['ExcludedBlock'];
 export type Excused = components['schemas']['Excused'];
 export type Explanation = components['schemas']['Explanation'];
+export type ExplanationParameters = components['schemas']['ExplanationParameters'];
 export type Finding = components['schemas']['Finding'];
 export type FindingChart = components['schemas']['FindingChart'];
 export type FindingEvent = components['schemas']['FindingEvent'];
@@ -3122,6 +3197,7 @@ export type FunctionValues = components['schemas']['FunctionValues'];
 export type GroupRow = components['schemas']['GroupRow'];
 export type GroupTotals = components['schemas']['GroupTotals'];
 export type Grown = components['schemas']['Grown'];
+export type Harm = components['schemas']['Harm'];
 export type Health = components['schemas']['Health'];
 export type IndexedFunction = components['schemas']['IndexedFunction'];
 export type IndexedService = components['schemas']['IndexedService'];
@@ -3155,6 +3231,7 @@ export type ParsedTime = components['schemas']['ParsedTime'];
 export type Part = components['schemas']['Part'];
 export type Place = components['schemas']['Place'];
 export type PlacedFunction = components['schemas']['PlacedFunction'];
+export type PostedAlert = components['schemas']['PostedAlert'];
 export type Prices = components['schemas']['Prices'];
 export type PushOutcome = components['schemas']['PushOutcome'];
 export type PutParameters = components['schemas']['PutParameters'];

@@ -10,7 +10,6 @@ import { ObstacleNotice } from '../ui/link-notice';
 import { loadedOnUse } from '../ui/loaded-on-use';
 import { Notice } from '../ui/notice';
 import { Explore } from '../views/explore';
-import { AlertAnswer } from '../views/alert-answer';
 import { FindingBanner } from '../views/finding-banner';
 import { Findings } from '../views/findings';
 import { Services } from '../views/services';
@@ -23,6 +22,7 @@ import type { Scope } from './use-scope';
 const Compare = loadedOnUse(async () => (await import('../views/compare')).Compare);
 const Files = loadedOnUse(async () => (await import('../views/files')).Files);
 const FindingView = loadedOnUse(async () => (await import('../views/evidence')).FindingView);
+const AlertAnswer = loadedOnUse(async () => (await import('../views/alert-answer')).AlertAnswer);
 const Functions = loadedOnUse(async () => (await import('../views/functions')).Functions);
 const Heatmap = loadedOnUse(async () => (await import('../views/heatmap')).Heatmap);
 const Overview = loadedOnUse(async () => (await import('../views/overview')).Overview);
@@ -73,7 +73,7 @@ export function MainView({ scope, theme, upload }: Props) {
         <>
           <QueryBar scope={scope} />
           <main {...main} className={scope.currentView}>
-            <AlertAnswer />
+            {state.alert && <AlertAnswer />}
             <FindingsAbove scope={scope} />
             <ViewOrNotice scope={scope} theme={theme} upload={upload} />
           </main>

@@ -9,10 +9,9 @@ import { Notice } from '../ui/notice';
 export function AlertAnswer() {
   const { state, update } = usePage();
   const { alert: labels, tenant } = state;
-  const { data, error, retry } = useQuery('the alert', labels ? `alert|${tenant}|${labels}` : null, (signal) =>
+  const { data, error, retry } = useQuery('the alert', `alert|${tenant}|${labels}`, (signal) =>
     get<wire.AlertExplanation>('api/v1/findings/explanation', { labels }, { tenant, signal }),
   );
-  if (!labels) return null;
   if (error)
     return (
       <Notice title="Your alert could not be explained" line action={{ text: 'Load again', run: retry }}>
