@@ -56,13 +56,14 @@ impl Grid {
     fn find_fall(&self, id: &PodId, pod: &Pod) -> Option<usize> {
         let life = pod.life();
         let cost_in = |pod: &Pod, minutes: Range<usize>| median(list_known(&pod.totals[minutes]));
-        let idle = highest(&list_known(&pod.totals[life.end - RECENT..life.end]));
+        let find_end_above =
+            |least: f64| Some(life.clone().rfind(|at| pod.totals[*at].is_some_and(|it| it > least))? + 1);
+        // The minute in which the work stops can still have some of it.
+        let idle = highest(&list_known(&pod.totals[life.end - (RECENT - 1)..life.end]));
+        let least = (FALL * idle).max(self.find_least_change());
+        let usual = cost_in(pod, life.start..find_end_above(least / FALL.sqrt())?).filter(|usual| *usual >= least)?;
         // The last minute of work is the last one that is closer to a working pod than to an idle one.
-        let onset = life.clone().rfind(|minute| {
-            pod.totals[*minute].is_some_and(|it| it > FALL.sqrt() * idle.max(self.find_least_change() / FALL))
-        })? + 1;
-        let usual =
-            cost_in(pod, life.start..onset).filter(|usual| *usual >= (FALL * idle).max(self.find_least_change()))?;
+        let onset = find_end_above(usual / FALL.sqrt()).filter(|onset| onset + RECENT <= life.end)?;
         let of_peers =
             |minutes: Range<usize>| median(self.list_peers(id).filter_map(|peer| cost_in(peer, minutes.clone())));
         let was_alike = (usual / SAME_WORK..usual * SAME_WORK).contains(&of_peers(life.start..onset)?);

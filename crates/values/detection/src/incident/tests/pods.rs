@@ -4,13 +4,18 @@ use super::*;
 use crate::finding::Harm;
 use crate::incident::restarts::RestartSigns;
 
-/// `#` is a minute of work, `_` an idle one, `R` one with a new process, and a space one without profiles.
+/// `#` is a minute of work, `_` an idle one, `-` one with a little work, `R` one with a new process, and a space one without profiles.
 fn draw_pods(lives: &[&str]) -> Grid {
     let draw = |(number, life): (usize, &&str)| {
         let mut pod = Pod::without_profiles(HISTORY);
         for (minute, sign) in (life[..1].repeat(HISTORY - life.len()) + life).chars().enumerate() {
             pod.is_profiled[minute] = sign != ' ';
-            pod.totals[minute] = (sign != ' ').then_some(if sign == '_' { 10.0 } else { 300.0 });
+            pod.totals[minute] = match sign {
+                ' ' => None,
+                '_' => Some(10.0),
+                '-' => Some(60.0),
+                _ => Some(300.0),
+            };
             pod.seams[minute].is_new_process = sign == 'R';
         }
         (PodId { name: format!("pod-{number}"), ..PodId::default() }, pod)
@@ -25,6 +30,7 @@ fn draw_pods(lives: &[&str]) -> Grid {
 fn a_pod_has_stopped_if_it_alone_falls_idle_after_steady_work() {
     let find = |lives: &[&str]| draw_pods(lives).describe_idle_pods().map(|it| it.pods.concat());
     assert_eq!(find(&["#", "#", "#____"]).as_deref(), Some("pod-2"));
+    assert_eq!(find(&["#", "#", "#-__"]).as_deref(), Some("pod-2"), "it stopped within a minute");
     assert_eq!(find(&["#", "#", "#__"]), None, "too short");
     assert_eq!(find(&["#____", "#____"]), None, "the whole service");
     assert_eq!(find(&["_####", "#____"]), None, "a new leader");
