@@ -53,6 +53,6 @@ def deaths(release: Release) -> None:
     findings = [it for it in get("/api/v1/findings?state=all")["findings"] if it["kind"] != "advice"]
     found = sorted((it["service"], it["trouble"], it.get("harm")) for it in findings)
     require(found == [("dying", "restarts", "restarts"), ("once", "silence", None)], f"unexpected findings: {findings}")
-    require(get('/api/v1/readings?query=cpu%7Bservice_name="backfill"%7D')["total"]["profiles"] > 0, "the Job has sent no profiles")
+    require(get("/api/v1/readings?query=cpu%7Bservice_name%3D%22backfill%22%7D")["total"]["profiles"] > 0, "the Job has sent no profiles")
     release.say(f"the Job has no finding, and the others have: {[(it['service'], it['change']) for it in findings]}")
     release.uninstall()

@@ -1,5 +1,5 @@
 //! Keeps each tenant's findings. `life` has the states of one finding, and `apply` finds the findings that an input concerns. Both are pure.
-//! So is `firing`, which keeps the team's own alerts.
+//! So is `coincidence`, which keeps each `firing` of the team's own alerts.
 
 pub(crate) mod verdict;
 pub(crate) mod fault;
@@ -7,6 +7,7 @@ pub(crate) mod life;
 pub(crate) mod apply;
 pub(crate) mod firing;
 pub(crate) mod document;
+pub(crate) mod coincidence;
 mod erase;
 mod stored_form;
 pub(crate) mod store;

@@ -4,9 +4,6 @@ use flamelake_model::label_meaning::JOB_LABELS;
 use flamelake_model::sender::skips_empty_profiles;
 use flamelake_readings::reading::ProcessPushHistory;
 
-use super::grid::{Grid, Pod};
-use super::minutes::{list_known, median};
-
 /// Sampling explains a silence until the chance that it has dropped so many profiles in a row is below this.
 const SAMPLING_CHANCE_MIN: f64 = 1e-4;
 
@@ -47,23 +44,5 @@ impl Excuses {
     /// Returns for how many profiles in a row the sampling can be to blame.
     pub(super) fn count_dropped_max(self) -> usize {
         if self.is_sampled() { (SAMPLING_CHANCE_MIN.ln() / self.dropped_share.ln()).ceil() as usize } else { 0 }
-    }
-}
-
-impl Grid {
-    /// Whether nothing is sent for an idle process.
-    pub(super) fn skips_idle_time(&self) -> bool {
-        self.is_from_machines || self.excuses.skips_idle_time
-    }
-
-    /// Whether the profiles of all pods would pause only if their processes died.
-    pub fn shows_all_gaps(&self) -> bool {
-        self.pods.values().all(|pod| self.shows_gaps(pod))
-    }
-
-    /// Whether a gap in the profiles of a `pod` is a sign that it was away.
-    pub(super) fn shows_gaps(&self, pod: &Pod) -> bool {
-        let is_busy = || median(list_known(&pod.totals)).is_some_and(|usual| usual >= self.find_least_change());
-        !self.is_from_machines && !self.excuses.is_sampled() && (!self.excuses.skips_idle_time || is_busy())
     }
 }

@@ -211,6 +211,22 @@ impl Grid {
         self.to_span(self.find_first_minute()..self.count_minutes())
     }
 
+    /// Whether nothing is sent for an idle process.
+    pub(super) fn skips_idle_time(&self) -> bool {
+        self.is_from_machines || self.excuses.skips_idle_time
+    }
+
+    /// Whether the profiles of all pods would pause only if their processes died.
+    pub fn shows_all_gaps(&self) -> bool {
+        self.pods.values().all(|pod| self.shows_gaps(pod))
+    }
+
+    /// Whether a gap in the profiles of a `pod` is a sign that it was away.
+    pub(super) fn shows_gaps(&self, pod: &Pod) -> bool {
+        let is_busy = || median(list_known(&pod.totals)).is_some_and(|usual| usual >= self.find_least_change());
+        !self.is_from_machines && !self.excuses.is_sampled() && (!self.excuses.skips_idle_time || is_busy())
+    }
+
     pub(super) fn is_profiled(&self, minute: usize) -> bool {
         self.pods.values().any(|pod| pod.is_profiled[minute])
     }

@@ -5,8 +5,9 @@ use flamelake_model::TenantId;
 use reqwest::Url;
 
 use crate::service::FindingsService;
+use crate::service::keep::coincidence::Explanation;
 use crate::service::keep::document::FindingsDocument;
-use crate::service::keep::firing::{Explanation, Firing};
+use crate::service::keep::firing::Firing;
 use crate::service::keep::life::StoredFinding;
 
 /// Maximum number of characters of a name. Names with generic types can be many kilobytes long.

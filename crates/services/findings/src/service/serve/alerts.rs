@@ -18,8 +18,9 @@ use super::directory::{Directory, find_label};
 use crate::blocking::run_blocking;
 use crate::scope::is_watched;
 use crate::service::FindingsService;
+use crate::service::keep::coincidence::Explanation;
 use crate::service::keep::document::{FindingsDocument, finding_id};
-use crate::service::keep::firing::{Explanation, Firing};
+use crate::service::keep::firing::Firing;
 use crate::service::send::{ALERT_NAME, shorten};
 
 /// Maximum number of characters of an alert's name and namespace that are kept.
