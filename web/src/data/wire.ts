@@ -39,7 +39,7 @@ export interface components {
         };
         /** @description What the profiles show at present of the service that an alert is about. */
         AlertExplanation: {
-            /** @description The id of the finding that coincides with the alert. Empty if there is none. */
+            /** @description The id of the finding that coincides with the alert. It can be empty. */
             finding: string;
             /** @description The service. Empty if the labels fit none. */
             service: string;

@@ -53,6 +53,6 @@ pub struct AlertExplanation {
     pub service: String,
     /// One sentence of plain text.
     pub text: String,
-    /// The id of the finding that coincides with the alert. Empty if there is none.
+    /// The id of the finding that coincides with the alert. It can be empty.
     pub finding: String,
 }

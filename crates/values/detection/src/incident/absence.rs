@@ -4,7 +4,7 @@ use flamelake_model::label_meaning::JOB_LABELS;
 use flamelake_model::sender::skips_empty_profiles;
 use flamelake_readings::reading::ProcessPushHistory;
 
-/// Sampling explains a silence until the chance that it has dropped so many profiles in a row is below this.
+/// Sampling explains a silence until the chance that it has dropped all profiles since is below this.
 const SAMPLING_CHANCE_MIN: f64 = 1e-4;
 
 /// What the labels of a service's processes say about gaps in its profiles.

@@ -1,6 +1,6 @@
 //! Decides whether a fault in some code is proved to do harm (docs/design/overview.md#harm). Restarts prove their own.
 //!
-//! Each proof needs a size, so that a small thing wakes nobody, and a ratio, so that a large healthy service does not either.
+//! Each proof needs a size, so that a small fault does not page, and a ratio, so that a large healthy service does not either.
 
 use flamelake_model::{HOUR_MS, MINUTE_MS};
 use flamelake_readings::topic::ProfileCategory;

@@ -54,7 +54,7 @@ impl Runs {
         2 * self.0.len() * size_of::<(u64, TimeSpan)>()
     }
 
-    /// Lists the times at which the most often replaced process began anew. A reload replaces each worker once, which is no loop.
+    /// Lists the restarts of the process that was replaced most often. A reload replaces each worker once, which is not a loop.
     pub(super) fn list_restarts_ms(&self) -> Vec<i64> {
         let all = self.list_successions();
         // The children that a steady process forks for its tasks are short-lived from the start.
