@@ -70,7 +70,7 @@ test: run-tests ## Install what the tests need, run them all, and list those tha
 
 run-tests quick: export FLAMELAKE_SHARED = none
 run-tests: tools page
-	@echo "After 'make run', the first 'make test' takes about 30 minutes on two cores. 'make quick' runs fewer tests."
+	@echo "After 'make run', the first 'make test' takes about 35 minutes on two cores. 'make quick' runs fewer tests."
 	@echo "Step 1 of 2: compiling the tests, and installing the programs that they use."
 	@scripts/lib/install-tools.sh runner
 	@$(call SIDE_BY_SIDE,scripts/lib/install-tools.sh test,$(RUN_TESTS) --no-run)
