@@ -153,7 +153,7 @@ def routes(**more):
     ingress = [(each["path"], each["pathType"] == "Exact", each["backend"]["service"]["name"])
                for one in of(objects, "Ingress") for each in one["spec"]["rules"][0]["http"]["paths"]]
     rules = of(objects, "HTTPRoute")[0]["spec"]["rules"]
-    assert not of(objects, "GRPCRoute") and sum(rule["backendRefs"][0]["port"] == 4042 and "headers" in rule["matches"][0] for rule in rules) == 3
+    assert not of(objects, "GRPCRoute") and sum(rule["backendRefs"][0]["port"] == 4042 and "headers" in rule["matches"][0] for rule in rules) == 4
     assert all(("." in each["path"]) == (each["pathType"] == "ImplementationSpecific")
                for one in of(objects, "Ingress") for each in one["spec"]["rules"][0]["http"]["paths"]), "ingress-nginx refuses a Prefix with a dot"
     assert len(rules) <= 16 and all(len(rule["matches"]) <= 8 for rule in rules), "more than a gateway takes"
