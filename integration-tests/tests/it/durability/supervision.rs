@@ -36,7 +36,8 @@ const TASKS: [&str; 21] = [
     "self-profiling",
 ];
 
-const DEAD_WITHIN: Duration = Duration::from_secs(20);
+/// The exit waits for the start of the CPU profiler, which reads the whole binary. On a busy machine, that has taken over 20 s.
+const DEAD_WITHIN: Duration = Duration::from_secs(120);
 
 #[tokio::test]
 async fn a_task_that_panics_ends_the_process() -> anyhow::Result<()> {
