@@ -54,6 +54,8 @@ impl ConfigValueType for Vec<ReceiverConfig> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::document::Document;
+    use crate::{ConfigError, ConfigSection as _, EnvVariableSource};
 
     #[test]
     fn receivers_are_read_with_either_separator_and_never_shown() {
@@ -62,5 +64,20 @@ mod tests {
         assert_eq!([&receivers[0].name, &receivers[0].token_file, &receivers[0].ca_file], ["1", "a", "b"]);
         assert!(!format!("{receivers:?} {}", receivers.to_text()).contains("hidden"));
         assert_eq!(parse("[{name: chat, uri: x}]"), None);
+    }
+
+    #[test]
+    fn variables_in_a_list_of_receivers_are_expanded_and_stay_text() {
+        let specs = crate::Limits::keys();
+        let spec = specs.iter().find(|spec| spec.field == "findings_receivers");
+        let file = Document::parse("receivers: [{name: chat, url: '${CHAT}', tenant: $tenant}]", "test").unwrap();
+        let read = |variables: &[(&str, &str)]| {
+            let table = variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+            crate::yaml::entries(&file.root, "test", &EnvVariableSource::Table(table), &|_| spec)
+        };
+        let url = r#"http://chat/a",kinds: [harm]"#;
+        let receivers = Vec::<ReceiverConfig>::from_text(&read(&[("CHAT", url)]).unwrap()[0].text).unwrap();
+        assert_eq!([receivers[0].url.expose(), &receivers[0].tenant], [url, "$tenant"]);
+        assert!(matches!(read(&[]), Err(ConfigError::UnsetVariable { .. })));
     }
 }

@@ -4,6 +4,7 @@ use yaml_serde::{Mapping, Value};
 
 use crate::document::{Document, Node};
 use crate::environment::ExpandError;
+use crate::secret::MASK;
 use crate::{ConfigError, ConfigKeySpec, EnvVariableSource};
 
 /// One key of a document, with its value.
@@ -63,7 +64,12 @@ impl Reader<'_> {
             Node::Nothing | Node::Scalar { .. } => false,
         };
         if is_value {
-            self.entries.push(Entry { path, text: node.to_line(), template: None, as_number: None });
+            // A secret has no such text, and often comes from a variable.
+            let text = match spec.is_some_and(|spec| spec.secret) {
+                true => self.expand_scalars(&path, node)?.to_line(),
+                false => node.to_line(),
+            };
+            self.entries.push(Entry { path, text, template: None, as_number: None });
             return Ok(());
         }
         let takes_text = spec.is_none_or(|spec| matches!(spec.kind, "text" | "list" | "secret"));
@@ -91,6 +97,24 @@ impl Reader<'_> {
         let template = (text != written).then_some(written);
         self.entries.push(Entry { path, text, template, as_number });
         Ok(())
+    }
+
+    /// Expands each scalar by itself, so that the value of a variable stays text.
+    fn expand_scalars(&self, path: &str, node: &Node) -> Result<Node, ConfigError> {
+        Ok(match node {
+            Node::Scalar { value: Value::String(text), .. } => {
+                let text = self.environment.expand(text).map_err(|error| self.expand_error(path, MASK, error))?;
+                Node::Scalar { value: Value::from(text.as_str()), written: text }
+            }
+            Node::List(items) => {
+                Node::List(items.iter().map(|item| self.expand_scalars(path, item)).collect::<Result<_, _>>()?)
+            }
+            Node::Map(entries) => {
+                let expand = |(key, node): &(String, Node)| Ok((key.clone(), self.expand_scalars(path, node)?));
+                Node::Map(entries.iter().map(expand).collect::<Result<_, ConfigError>>()?)
+            }
+            Node::Nothing | Node::Scalar { .. } => node.clone(),
+        })
     }
 
     fn expand_error(&self, key: &str, text: &str, error: ExpandError) -> ConfigError {
