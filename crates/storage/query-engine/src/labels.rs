@@ -11,6 +11,7 @@ use flamelake_model::service_list::{labels_from_service_and_type, labels_if_quer
 use flamelake_model::{Label, Labels, empty_profile, label_name};
 
 use crate::bounds::{check_label_sets, check_label_strings};
+use crate::groups::Groups;
 use crate::select::{SeriesFilter, select_series};
 use crate::{ProfileSource, ProfileSourceError};
 
@@ -58,8 +59,16 @@ pub(crate) async fn query_label_sets(
         return summaries(source, &filter, label_names);
     }
     let mut sets = BTreeSet::new();
+    // Many series have the same values for the named labels, and only the first of them has to be reduced.
+    let mut groups = Groups::new(label_names);
     for partition in select_series(source, &filter).await? {
+        let mut next_group = groups.count() as u32;
+        let group_of = groups.resolve(&partition);
         for &at in &partition.series {
+            if !label_names.is_empty() && group_of.get(at) != Some(next_group) {
+                continue;
+            }
+            next_group += 1;
             let set = reduce(&partition.entries[at as usize].labels, label_names);
             if !set.is_empty() {
                 sets.insert(set);

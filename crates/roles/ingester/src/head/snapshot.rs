@@ -44,6 +44,10 @@ struct SnapshotPartition {
     /// The time span of each series covers only its rows in this range. The key of a cached sum has that span, so the sum stays valid while a
     /// moving range neither gains nor loses a profile.
     times: RangeInclusive<i64>,
+    /// The range of the query. Series without rows in it are not listed, so a query of a minute does not pay for those of an hour.
+    range: RangeInclusive<i64>,
+    /// Whether the query reads samples. Only their sums are cached.
+    needs_id: bool,
     /// Built when the query first reads the partition.
     series: OnceLock<JoinedSeries>,
 }
@@ -72,6 +76,15 @@ struct Piece {
     revision: u64,
     /// Rows up to this log segment are read from blocks, so they are skipped here. 0 = no rows are skipped.
     above: u64,
+    listed: OnceLock<Vec<u32>>,
+}
+
+impl Piece {
+    /// Lists the indexes of the series that overlap the query's `range`.
+    fn list_series_in(&self, range: &RangeInclusive<i64>) -> &[u32] {
+        let overlapping = (0..).zip(self.series.iter()).filter(|(_, series)| series.overlaps(range));
+        self.listed.get_or_init(|| overlapping.map(|(within, _)| within).collect())
+    }
 }
 
 impl TenantHead {
@@ -152,14 +165,11 @@ impl<'a> SnapshotBuilder<'a> {
     fn find_or_add_partition(&mut self, head: &PartitionHead) -> &mut SnapshotPartition {
         let partitions = &mut self.snapshot.partitions;
         let mut at = partitions.len();
-        let mut times = i64::MIN..=i64::MAX;
         if self.joins_generations {
-            let (from, to) = self.query.scan_time_range();
-            times = from.0..=to.0;
             at = *self.by_symbols.entry(Arc::as_ptr(&head.symbols).addr()).or_insert(at);
         }
         if at == partitions.len() {
-            partitions.push(SnapshotPartition::new(head, times));
+            partitions.push(SnapshotPartition::new(head, self.query));
         }
         &mut partitions[at]
     }
@@ -251,16 +261,17 @@ impl ProfileSource for HeadSnapshot {
 }
 
 impl JoinedSeries {
-    fn new(pieces: &[Piece], times: &RangeInclusive<i64>) -> Self {
-        let counts = || pieces.iter().map(|piece| piece.series.len());
+    fn new(SnapshotPartition { pieces, times, range, .. }: &SnapshotPartition) -> Self {
+        let counts = || pieces.iter().map(|piece| piece.list_series_in(range).len());
         let most = counts().max().unwrap_or_default();
         let mut entries: Vec<SeriesLabelsAndTimeRange> = Vec::with_capacity(most);
         let mut ends: Vec<[u32; 2]> = Vec::with_capacity(most);
         let mut places: Vec<Place> = Vec::with_capacity(counts().sum());
         let mut by_number = HashMap::with_capacity(most);
-        for (piece, Piece { series, .. }) in (0..).zip(pieces) {
-            prefetch(series.iter().filter(|series| series.overlaps(times) && !series.is_within(times)), false);
-            for (within, series) in (0..).zip(series.iter()) {
+        for (piece, own) in (0..).zip(pieces) {
+            let listed = own.list_series_in(range).iter().map(|within| (*within, &own.series[*within as usize]));
+            prefetch(listed.clone().map(|(_, series)| series).filter(|series| !series.is_within(times)), false);
+            for (within, series) in listed {
                 let [min_time, max_time] = series.time_span_within(times).map(TimestampNs);
                 let place = places.len() as u32;
                 places.push(Place { piece, within, next: None });
@@ -287,7 +298,8 @@ impl JoinedSeries {
 }
 
 impl SnapshotPartition {
-    fn new(head: &PartitionHead, times: RangeInclusive<i64>) -> Self {
+    fn new(head: &PartitionHead, query: &Query) -> Self {
+        let (from, to) = query.scan_time_range();
         Self {
             service_name: Arc::clone(&head.service_name),
             symbols: Arc::clone(&head.symbols),
@@ -295,7 +307,9 @@ impl SnapshotPartition {
             min_time_ns: i64::MAX,
             max_time_ns: i64::MIN,
             pieces: Vec::new(),
-            times,
+            times: if query.reads().has_values() { from.0..=to.0 } else { i64::MIN..=i64::MAX },
+            range: from.0..=to.0,
+            needs_id: query.reads().has_samples(),
             series: OnceLock::new(),
         }
     }
@@ -306,18 +320,22 @@ impl SnapshotPartition {
         self.max_time_ns = self.max_time_ns.max(head.max_time_ns);
         // Older rows come first, because queries are quicker with profiles in the order of time.
         let at = self.pieces.partition_point(|piece| piece.revision < head.revision);
-        self.pieces.insert(at, Piece { series: Arc::clone(&head.series), revision: head.revision, above });
+        self.pieces.insert(
+            at,
+            Piece { series: Arc::clone(&head.series), revision: head.revision, above, listed: OnceLock::new() },
+        );
     }
 
     fn series(&self) -> &JoinedSeries {
-        self.series.get_or_init(|| JoinedSeries::new(&self.pieces, &self.times))
+        self.series.get_or_init(|| JoinedSeries::new(self))
     }
 
     fn describe(&self, part: u32) -> PartitionInfo {
-        let contents = Vec::from_iter(self.pieces.iter().map(|piece| (piece.revision, piece.above)));
+        // The key of a sum names series by their places in the list, so the id must say which series are listed.
+        let contents = self.pieces.iter().map(|piece| (piece.revision, piece.above, piece.list_series_in(&self.range)));
         PartitionInfo {
             part,
-            rows_id: Some(PartitionContentId::Head(CacheKey::from_inputs(&contents))),
+            rows_id: self.needs_id.then(|| PartitionContentId::Head(CacheKey::from_inputs(&Vec::from_iter(contents)))),
             service_name: Arc::clone(&self.service_name),
             profile_types: self.profile_types.iter().cloned().collect(),
             native_build_ids: self.symbols.native_build_ids(),
