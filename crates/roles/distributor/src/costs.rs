@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use flamelake_model::{TenantId, TenantLives};
 use flamelake_runtime::clock::SharedClock;
-use flamelake_wire::pushes::ServiceIngestionTotals;
+use flamelake_wire::pushes::{LateProfiles, ServiceIngestionTotals};
 
+use crate::arrivals::LateArrivals;
 use crate::per_tenant::PerTenant;
 
 /// Maximum number of tracked services per tenant. Further services are counted as `other`.
@@ -28,6 +29,16 @@ struct Entry {
     /// Whether a delete may have removed all profiles of the service since its last push.
     is_hidden: bool,
     last_push_ms: i64,
+    late: LateArrivals,
+}
+
+/// What one profile adds to the costs of its service.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct AcceptedProfile {
+    pub(crate) start_ms: Option<i64>,
+    pub(crate) bytes: u64,
+    pub(crate) samples: u64,
+    pub(crate) took: Duration,
 }
 
 impl Costs {
@@ -35,16 +46,18 @@ impl Costs {
         Self { clock, tenants: PerTenant::new(lives) }
     }
 
-    pub(crate) fn add(&self, tenant: &TenantId, service: &str, bytes: u64, samples: u64, took: Duration) {
+    pub(crate) fn add(&self, tenant: &TenantId, service: &str, profile: AcceptedProfile) {
+        let AcceptedProfile { start_ms, bytes, samples, took } = profile;
         let services = self.tenants.get_or_create(tenant, HashMap::default);
         let mut services = services.lock();
         let name = if services.len() < SERVICES_MAX || services.contains_key(service) { service } else { OTHER };
         if !services.contains_key(name) {
             services.insert(name.to_owned(), Entry::default());
         }
-        let Some(Entry { totals: cost, is_hidden, last_push_ms }) = services.get_mut(name) else { return };
+        let Some(Entry { totals: cost, is_hidden, last_push_ms, late }) = services.get_mut(name) else { return };
         *is_hidden = false;
         *last_push_ms = self.clock.unix_nanos() / 1_000_000;
+        late.add(start_ms.unwrap_or(*last_push_ms), *last_push_ms);
         cost.profiles += 1;
         cost.bytes += bytes;
         cost.samples += samples;
@@ -57,6 +70,15 @@ impl Costs {
         let services = services.lock();
         let shown = services.iter().filter(|(_, entry)| !entry.is_hidden);
         shown.map(|(name, entry)| (name.clone(), entry.last_push_ms)).collect()
+    }
+
+    /// Lists the services that have recently sent late profiles.
+    pub(crate) fn list_late_profiles(&self, tenant: &TenantId) -> BTreeMap<String, Vec<LateProfiles>> {
+        let Some(services) = self.tenants.get(tenant) else { return BTreeMap::new() };
+        let now_ms = self.clock.unix_nanos() / 1_000_000;
+        let services = services.lock();
+        let all = services.iter().map(|(name, entry)| (name, entry.late.list(now_ms)));
+        all.filter(|(_, late)| !late.is_empty()).map(|(name, late)| (name.clone(), late)).collect()
     }
 
     /// Hides services until they push again. Their totals stay, because most deletes remove only a part of a service.
@@ -101,20 +123,32 @@ mod tests {
     fn the_costliest_come_first_and_services_are_bounded() {
         let costs = Costs::new(flamelake_runtime::clock::SystemClock::shared(), TenantLives::default());
         let tenant = TenantId::parse("a").unwrap();
-        costs.add(&tenant, "small", 1, 1, Duration::from_millis(500));
-        costs.add(&tenant, "large", 5, 2, Duration::ZERO);
-        costs.add(&tenant, "small", 2, 3, Duration::from_millis(500));
+        costs.add(
+            &tenant,
+            "small",
+            AcceptedProfile { start_ms: None, bytes: 1, samples: 1, took: Duration::from_millis(500) },
+        );
+        costs.add(&tenant, "large", AcceptedProfile { start_ms: None, bytes: 5, samples: 2, took: Duration::ZERO });
+        costs.add(
+            &tenant,
+            "small",
+            AcceptedProfile { start_ms: None, bytes: 2, samples: 3, took: Duration::from_millis(500) },
+        );
         let listed: Vec<_> =
             costs.for_tenant(&tenant).into_iter().map(|one| (one.service_name, one.profiles, one.bytes)).collect();
         assert_eq!(listed, [("large".to_owned(), 1, 5), ("small".to_owned(), 2, 3)]);
         assert_eq!(costs.for_tenant(&TenantId::parse("b").unwrap()), []);
         for at in 0..SERVICES_MAX + 10 {
-            costs.add(&tenant, &format!("s{at}"), 1, 1, Duration::ZERO);
+            costs.add(
+                &tenant,
+                &format!("s{at}"),
+                AcceptedProfile { start_ms: None, bytes: 1, samples: 1, took: Duration::ZERO },
+            );
         }
         let listed = costs.for_tenant(&tenant);
         assert_eq!((listed.len(), &listed[0].service_name[..], listed[0].profiles), (SERVICES_MAX + 1, OTHER, 12));
         let later = TenantId::parse("later").unwrap();
-        costs.add(&later, "shop", 1, 1, Duration::ZERO);
+        costs.add(&later, "shop", AcceptedProfile { start_ms: None, bytes: 1, samples: 1, took: Duration::ZERO });
         assert_eq!(costs.for_tenant(&later)[0].service_name, "shop", "each tenant has its own bound");
     }
 }

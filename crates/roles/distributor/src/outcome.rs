@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use flamelake_model::usage_group::UsageGroup;
 
+use crate::costs::AcceptedProfile;
 use crate::error::{DiscardReason, PushError};
 use crate::metrics::Metrics;
 use crate::refusals::{self, DiscardReport};
@@ -53,6 +54,8 @@ pub(crate) struct ProfileStats {
     /// Whether the profile counts as received in the metrics. It does if it could be decompressed, and its request is within the size
     /// limit.
     pub(crate) is_received: bool,
+    /// When the profile began, if it says so.
+    pub(crate) start_ms: Option<i64>,
     /// The usage groups to which the profile belongs. A usage group is a named set of a tenant's profiles. `None` if the tenant has no
     /// groups, or if the profile has not passed the rate limit yet.
     pub(crate) groups: Option<Vec<UsageGroup>>,
@@ -90,7 +93,11 @@ impl ProfileStats {
         let (reason, profiles, message) = match outcome {
             Ok(samples) => {
                 metrics.record_samples(tenant, samples);
-                return metrics.costs.add(tenant, service, bytes, samples, took);
+                return metrics.costs.add(
+                    tenant,
+                    service,
+                    AcceptedProfile { start_ms: self.start_ms, bytes, samples, took },
+                );
             }
             Err(NotStored::Dropped(all)) => (all.reason, all.profiles, &*all.message),
             // Do not count this profile here. If a request is too large, all its profiles are counted together when the request is refused.

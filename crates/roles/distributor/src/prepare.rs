@@ -164,6 +164,7 @@ impl<'a> Pipeline<'a> {
         let hash = self.request.usage.hash(&content);
         let estimate = self.request.rate_estimate(&content, &self.job.labels);
         let time_ns = self.unpack(content)?;
+        self.tally.start_ms = Some(time_ns / 1_000_000).filter(|start_ms| *start_ms > 0);
         self.check_size()?;
         self.limit_rate(estimate)?;
         let decision = self.sample(hash)?;

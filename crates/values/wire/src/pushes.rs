@@ -146,11 +146,30 @@ pub struct Arrivals {
     pub refused_ms: BTreeMap<String, i64>,
     /// When a limit of the whole tenant last refused a push.
     pub limited_ms: Option<i64>,
+    /// For each service, the late profiles that were accepted in the last half hour.
+    pub late: BTreeMap<String, Vec<LateProfiles>>,
+}
+
+/// The profiles that arrived in one minute, and had begun more than [`LateProfiles::AFTER_MS`] before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LateProfiles {
+    /// The start of that minute.
+    pub arrived_ms: i64,
+    /// When the oldest of them began.
+    pub oldest_ms: i64,
+}
+
+impl LateProfiles {
+    /// A profile that arrives within this time after its start is not late.
+    pub const AFTER_MS: i64 = 60_000;
 }
 
 impl Arrivals {
-    /// Keeps the later of each two times.
+    /// Keeps the later of each two times, and all late profiles.
     pub fn merge(&mut self, other: Self) {
+        for (service, late) in other.late {
+            self.late.entry(service).or_default().extend(late);
+        }
         let own = [&mut self.accepted_ms, &mut self.dropped_ms, &mut self.refused_ms];
         for (own, other) in own.into_iter().zip([other.accepted_ms, other.dropped_ms, other.refused_ms]) {
             for (service, at_ms) in other {
