@@ -37,8 +37,9 @@ import runbooks
 from cluster import Cluster
 
 FACTOR, FACTOR_OF_HOURS = 20, 240
-# Smaller speed-up factors for some alerts. Queries that take 30 s finish too rarely for a window that is 20 times shorter.
-FACTORS = {"FlamelakeQuerySlow": 5}
+# Smaller speed-up factors for some alerts. Queries that take 30 s finish too rarely for a window that is 20 times shorter, and the check
+# for incidents runs only once a minute.
+FACTORS = {"FlamelakeQuerySlow": 5, "FlamelakeChecksLate": 5}
 SECONDS = {"s": 1, "m": 60, "h": 3600}
 # Seconds to wait for an alert to fire, and for the cluster to recover. They are generous, because the machine may be busy.
 PATIENCE, PATIENCE_TO_RECOVER = 420, 300
@@ -353,6 +354,16 @@ class RulesReceiver:
 
 
 RULES_EVERY = 5
+
+
+@Cause({"FlamelakeChecksLate": r"flamelake_findings_incidents_lag_seconds [1-9]\d"}, where="all fronts", patience=600)
+def findings_are_damaged(cluster: Cluster, _: drills.Users) -> Undo:
+    damaged = cluster.folder / f"objects/profiles/tenants/anonymous/findings/{999_999:020}.json"
+    damaged.parent.mkdir(exist_ok=True)
+    damaged.write_text("{")
+    # A running querier has the document in its memory.
+    all_again(cluster, FRONTS)
+    return damaged.unlink
 
 
 @Cause({"FlamelakeRulesLate": r"flamelake_rules_lag_seconds [1-9]\d"}, where="all fronts")

@@ -7,7 +7,6 @@ FLAMELAKE_BIN is the path of the server binary."""
 import argparse
 import contextlib
 import dataclasses
-import http.server
 import json
 import pathlib
 import random
@@ -16,15 +15,15 @@ import signal
 import subprocess
 import sys
 import tempfile
-import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import agent_recordings
 import exercised
-from cluster import Cluster
+from chat import receive_messages
+from cluster.simulated import SimulatedCluster
 from fake_clock import FakeClock
 from incidents.made_up import encode_number, encode_part
 
@@ -85,27 +84,10 @@ def read_profiles() -> Profiles:
     return found
 
 
-class LocalCluster(Cluster):
-    """Keeps its bucket in a folder, because an S3 server refuses requests from another time."""
-    clock: FakeClock
-
-    def start_all(self) -> None:
-        self.etcd()
-        self.await_port("etcd")
-        for name in self.roles:
-            self.role(name)
-
-    def store(self) -> list[str]:
-        return ["--storage.backend=filesystem", f"--storage.filesystem.dir={self.folder / 'bucket'}"]
-
-    def role(self, name: str, *flags: str, before: Sequence[str] = (), binary: str | None = None) -> None:
-        super().role(name, *flags, before=[*self.clock.to_wrapper(), *before], binary=binary)
-
-
 @dataclasses.dataclass
 class Service:
     """Two pods that run in every tenant, and are deployed again every four hours."""
-    cluster: LocalCluster
+    cluster: SimulatedCluster
     profiles: Profiles
     now: int
     chance: random.Random
@@ -134,25 +116,6 @@ class Service:
     def list_states(self, tenant: str) -> list[str]:
         text = exercised.ask(self.cluster.url(QUERIERS[1]) + "/api/v1/findings?state=all", headers={"X-Scope-OrgID": tenant})[1]
         return [finding["state"] for finding in json.loads(text)["findings"] if finding["kind"] != "advice"]
-
-
-@contextlib.contextmanager
-def receive_messages() -> Iterator[tuple[str, list[str]]]:
-    """Yields the address of a webhook, and the texts that it has got."""
-    messages: list[str] = []
-
-    class Slack(http.server.BaseHTTPRequestHandler):
-        def do_POST(self) -> None:
-            messages.append(json.loads(self.rfile.read(int(self.headers["content-length"])))["text"])
-            self.send_response(200)
-            self.end_headers()
-
-        def log_message(self, *_: object) -> None:
-            """Keeps the output clean."""
-    with http.server.HTTPServer(("127.0.0.1", 0), Slack) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        yield f"http://127.0.0.1:{server.server_port}", messages
-        server.shutdown()
 
 
 @contextlib.contextmanager
@@ -227,7 +190,7 @@ def main() -> None:
         (folder / "limits.yml").write_text(json.dumps({"overrides": overrides}))
         flags = ["--auth.multitenancy-enabled=true", f"--findings.webhook-url={slack}", "--findings.link-url=https://profiles.example.org",
                  f"--runtime-config.file={folder}/limits.yml"]
-        cluster = LocalCluster(folder, ROLES, flags)
+        cluster = SimulatedCluster(folder, ROLES, flags)
         cluster.clock = FakeClock(folder, start)
         with cluster:
             play(Service(cluster, read_profiles(), start, random.Random(arguments.seed)), alertmanager, messages)

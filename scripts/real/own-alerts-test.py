@@ -4,7 +4,6 @@
 The route and the link are those of docs/alerts.md. It runs in real time, for about twelve minutes. Then it posts a storm of alerts.
 Requires Go and Debian's package prometheus-alertmanager. FLAMELAKE_BIN is the path of the server binary."""
 import contextlib
-import http.server
 import json
 import os
 import pathlib
@@ -12,7 +11,6 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import threading
 import time
 import urllib.parse
 from collections.abc import Callable, Iterator
@@ -20,6 +18,7 @@ from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import exercised
+from chat import receive_messages
 
 ALERTMANAGER = "prometheus-alertmanager"
 PROMETHEUS = pathlib.Path(os.environ.get("FLAMELAKE_TOOLS", pathlib.Path.home() / ".cache/flamelake/bin"), "prometheus")
@@ -35,25 +34,6 @@ def run(folder: str, *command: str | pathlib.Path) -> Iterator[None]:
             yield
         finally:
             process.kill()
-
-
-@contextlib.contextmanager
-def receive_messages() -> Iterator[tuple[str, list[str]]]:
-    """Stands in for Slack. Yields its address, and the texts that it gets."""
-    texts: list[str] = []
-
-    class Handler(http.server.BaseHTTPRequestHandler):
-        def do_POST(self) -> None:
-            texts.append(json.loads(self.rfile.read(int(self.headers["content-length"])))["text"])
-            self.send_response(200)
-            self.end_headers()
-
-        def log_message(self, *_: object) -> None:
-            """Keeps the output clean."""
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        yield f"http://127.0.0.1:{server.server_port}", texts
-        server.shutdown()
 
 
 def read_example(name: str) -> str:

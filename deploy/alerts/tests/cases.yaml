@@ -230,6 +230,16 @@ FlamelakeCanaryFailing:
     - {'flamelake_canary_failing{namespace="p", age="new"}': '0x30'}
     - # a restart of a single server
       {'flamelake_canary_failing{namespace="p", age="new"}': '0x8 1 1 0x20'}
+FlamelakeChecksLate:
+  healthy: {'flamelake_findings_incidents_lag_seconds{namespace="p", instance="a"}': '20x60'}
+  at: 20m
+  fires:
+    'flamelake_findings_incidents_lag_seconds{namespace="p", instance="a"}': '20+60x60'
+    'flamelake_findings_incidents_lag_seconds{namespace="p", instance="b"}': '0x60'
+  labels: {namespace: p}
+  silent:
+    - # a querier that reads the history of a large tenant for seven minutes
+      {'flamelake_findings_incidents_lag_seconds{namespace="p", instance="a"}': '0x12 20 80 140 200 260 320 380 440 0x30'}
 FlamelakeRulesLate:
   healthy: {'flamelake_rules_lag_seconds{namespace="p", instance="a"}': '0x60'}
   at: 30m

@@ -24,6 +24,16 @@ fn the_scorecard_holds_for_the_shared_recordings() -> anyhow::Result<()> {
 }
 
 #[test]
+fn the_check_for_incidents_reads_only_what_is_new() -> anyhow::Result<()> {
+    run(&["scripts/check/minute-test.py", "alone"])
+}
+
+#[test]
+fn three_queriers_share_the_check_for_incidents() -> anyhow::Result<()> {
+    run(&["scripts/check/minute-test.py", "shared"])
+}
+
+#[test]
 fn the_recordings_of_real_agents_lead_to_their_faults() -> anyhow::Result<()> {
     run(&["scripts/check/agents-check.py"])
 }

@@ -44,6 +44,11 @@ impl HashRingPosition {
         Self::of(&[b"tenant and member", tenant.as_str().as_bytes(), member_id.as_bytes()])
     }
 
+    /// Like [`Self::for_tenant_and_member`], for one service of the tenant.
+    pub(crate) fn for_checking_service(tenant: &TenantId, service: &str, member_id: &str) -> Self {
+        Self::of(&[b"checker of service", tenant.as_str().as_bytes(), service.as_bytes(), member_id.as_bytes()])
+    }
+
     /// The ring position that decides which ingester recovers the write-ahead log of the dead process `member_id`.
     pub fn for_choosing_log_recoverer(member_id: &str) -> Self {
         Self::of(&[b"member", member_id.as_bytes()])

@@ -172,10 +172,16 @@ impl RingSnapshot {
     /// The querier that evaluates a tenant's recording rules. Queriers have no positions on the hash ring, so this uses rendezvous hashing
     /// over the usable ones.
     pub fn querier_for_recording_rules(&self, tenant: &TenantId) -> Option<Arc<ClusterMemberRecord>> {
-        let wanted = |seen: &&MemberStatus| {
-            let id = &seen.member.id;
-            (HashRingPosition::for_tenant_and_member(tenant, id.as_str()), id.clone())
-        };
+        self.choose_querier(|id| HashRingPosition::for_tenant_and_member(tenant, id))
+    }
+
+    /// The querier that checks a service for incidents. A querier that joins or leaves moves only its own services.
+    pub fn querier_for_service(&self, tenant: &TenantId, service: &str) -> Option<Arc<ClusterMemberRecord>> {
+        self.choose_querier(|id| HashRingPosition::for_checking_service(tenant, service, id))
+    }
+
+    fn choose_querier(&self, score: impl Fn(&str) -> HashRingPosition) -> Option<Arc<ClusterMemberRecord>> {
+        let wanted = |seen: &&MemberStatus| (score(seen.member.id.as_str()), seen.member.id.clone());
         self.members_with_role(ClusterRole::Querier)
             .filter(|seen| seen.accepts_work())
             .max_by_key(wanted)

@@ -25,8 +25,10 @@ pub(crate) async fn answer(
     request: IngesterQuery,
 ) -> Result<PartialAnswer, StatusError> {
     let snapshot = snapshot(head, &request).map_err(|error| StatusError::from_error_with_code(&error))?;
-    let names = PerQuerySymbolTableLookup::new(&request.tenant, shared.symboliser.as_ref());
-    let results = shared.results.begin_query(&request.tenant, shared.clock.monotonic());
+    let names = PerQuerySymbolTableLookup::new(&request.tenant, shared.symboliser.as_ref())
+        .in_background(request.is_background);
+    let results =
+        shared.results.begin_query(&request.tenant, shared.clock.monotonic()).in_background(request.is_background);
     // Native stack frames are stored as addresses. This wrapper gives them function names from uploaded symbols.
     let source = SymbolisedProfileSource::new(&snapshot, &names, &results);
     let attempt = async |memory| {

@@ -24,6 +24,7 @@ use crate::members::AllIngesters;
 use crate::merge::{await_and_charge, gather, merge};
 use crate::metrics::Metrics;
 use crate::plan::{Catalog, Plan};
+use crate::recent_catalog::SeenRing;
 use crate::request::RequestState;
 use crate::request_view::RequestView;
 use crate::tenant_label::{CorrectionsByTenant, TenantQuery};
@@ -67,6 +68,7 @@ pub(crate) struct FanOut {
     pub(crate) clock: SharedClock,
     /// How long a query waits for an unreachable ingester.
     pub(crate) failover_timeout: Duration,
+    pub(crate) seen_ring: Arc<SeenRing>,
     pub(crate) metrics: Metrics,
 }
 
@@ -117,7 +119,7 @@ impl FanOut {
             true => StatusError::new(error.code, format!("tenant {}: {}", own.tenant, error.message)),
             false => error,
         };
-        let mut answer = self.query_tenant(&request.view, own, memory).await.map_err(name_tenant)?;
+        let mut answer = self.query_tenant(request, own, memory).await.map_err(name_tenant)?;
         own.add_tenant_label(&mut answer.result);
         if let Some(meter) = &request.meter {
             meter.count_rows(own.tenant, &own.query, &answer.stats);
@@ -128,11 +130,14 @@ impl FanOut {
     /// Runs the query of one tenant, and plans it again if data has moved or the ring has changed in the meantime.
     async fn query_tenant(
         &self,
-        view: &RequestView,
+        request: &RequestState,
         own: &TenantQuery<'_>,
         memory: &QueryMemoryAccount,
     ) -> Result<PartialAnswer, StatusError> {
         let tenant = own.tenant;
+        let view = &*request.view;
+        // Only the first attempt of a background request may trust a cached catalog.
+        let mut may_be_cached = request.is_background;
         let mut replans = 0;
         // The catalog version at which an earlier attempt of this query found a block's file missing. `None` if that has not happened.
         let mut missed = None;
@@ -151,9 +156,14 @@ impl FanOut {
             // damaged.
             let plan = |state: &CatalogState| {
                 let plan = Plan::new(tenant, state, &own.query, missed == Some(state.version), memory);
+                let plan = if request.is_background { plan.into_background() } else { plan };
                 plan.complete(&*self.catalog, own.samples_max).boxed()
             };
-            let (state, answer) = self.query_newest_version(view, tenant, epoch, &ingesters, plan).await?;
+            let cached = std::mem::take(&mut may_be_cached).then(|| self.find_recent_catalog(tenant, epoch));
+            let (state, answer) = match cached.flatten() {
+                Some(state) => (Arc::clone(&state), Box::pin(self.run_plan(view, &ingesters, plan(&state))).await),
+                None => self.query_newest_version(view, tenant, epoch, &ingesters, plan).await?,
+            };
             let (cause, message) = match answer {
                 Ok(answer) if answer.stats.ring_epoch > epoch => {
                     // The answer reports a newer version of the member list, so an ingester may have joined that was not queried. Update

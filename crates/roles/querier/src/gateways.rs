@@ -43,6 +43,7 @@ struct Request {
     tenant: TenantId,
     query: Query,
     exclude_missing: bool,
+    is_background: bool,
     memory: QueryMemoryAccount,
 }
 
@@ -204,6 +205,7 @@ impl ShardedStoreGatewayClient {
             blocks: blocks.clone(),
             query: request.query.clone(),
             exclude_missing: request.exclude_missing,
+            is_background: request.is_background,
             memory: request.memory.clone(),
         };
         query.query.limit_whole_sums(|bytes| bytes / *calls);
@@ -258,7 +260,7 @@ impl std::fmt::Debug for ShardedStoreGatewayClient {
 #[async_trait]
 impl StoreGatewayApi for ShardedStoreGatewayClient {
     async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
-        let StoreGatewayQuery { tenant, mut blocks, query, exclude_missing, memory } = request;
+        let StoreGatewayQuery { tenant, mut blocks, query, exclude_missing, is_background, memory } = request;
         // With partial results, the query does not wait for store-gateways to join the ring.
         if !self.partial {
             self.members.wait_until_readable().await;
@@ -266,7 +268,7 @@ impl StoreGatewayApi for ShardedStoreGatewayClient {
         // A block that is named twice could go to two store-gateways, and would then count twice.
         blocks.sort_unstable();
         blocks.dedup();
-        let request = Request { tenant, query, exclude_missing, memory };
+        let request = Request { tenant, query, exclude_missing, is_background, memory };
         let Answers { parts, unanswered } = self.query_blocks(&request, &blocks, Attempts::default()).await?;
         let mut parts: Vec<_> = parts.into_iter().map(|(part, _)| part).collect();
         for note in unanswered {

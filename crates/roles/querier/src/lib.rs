@@ -15,6 +15,7 @@ mod service;
 mod plan;
 mod request;
 mod request_view;
+mod recent_catalog;
 mod trie_cache;
 mod tenant_label;
 mod metering;

@@ -48,7 +48,7 @@ impl MarkedIngesters {
 
 /// Returns a copy of the request that has only the watermarks and the blocks of the named ingester's write-ahead logs.
 pub(crate) fn request_for_ingester(ingester: &str, request: &IngesterQuery) -> IngesterQuery {
-    let IngesterQuery { tenant, catalog_version, watermarks, offered_blocks, query, memory } = request;
+    let IngesterQuery { tenant, catalog_version, watermarks, offered_blocks, query, is_background, memory } = request;
     let is_own = |log: &str| log.split_once('/').is_none_or(|(name, _)| name == ingester);
     IngesterQuery {
         tenant: tenant.clone(),
@@ -56,6 +56,7 @@ pub(crate) fn request_for_ingester(ingester: &str, request: &IngesterQuery) -> I
         watermarks: watermarks.iter().filter(|mark| is_own(&mark.log)).cloned().collect(),
         offered_blocks: offered_blocks.iter().filter(|block| is_own(&block.log)).cloned().collect(),
         query: query.clone(),
+        is_background: *is_background,
         memory: memory.clone(),
     }
 }

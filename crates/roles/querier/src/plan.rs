@@ -7,6 +7,7 @@ mod offer;
 mod summarised;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{IngesterQuery, StoreGatewayQuery, WalFlushWatermark};
@@ -35,6 +36,11 @@ pub(crate) trait Catalog: Send + Sync {
     /// Returns the cached state, which may be outdated. If it is still the newest, [`load`](Self::load) returns the same `Arc`.
     fn cached_state(&self, tenant: &TenantId) -> Option<Arc<CatalogState>>;
 
+    /// Returns the cached state if the bucket has confirmed it within `age_max`.
+    fn recent_state(&self, _tenant: &TenantId, _age_max: Duration) -> Option<Arc<CatalogState>> {
+        None
+    }
+
     /// Reads the list of a block's partitions. This is needed if the catalog has only a summary of the block. Returns `None` if the list
     /// cannot be read. A store-gateway then reads the block and reports any damage.
     async fn partition_list(&self, _tenant: &TenantId, _block: Ulid) -> Option<PartitionList> {
@@ -54,6 +60,10 @@ impl Catalog for CatalogStore {
 
     fn cached_state(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
         self.cached_state(tenant)
+    }
+
+    fn recent_state(&self, tenant: &TenantId, age_max: Duration) -> Option<Arc<CatalogState>> {
+        self.recent_state(tenant, age_max)
     }
 
     async fn partition_list(&self, tenant: &TenantId, block: Ulid) -> Option<PartitionList> {
@@ -133,6 +143,7 @@ impl Plan {
                         blocks: Vec::new(),
                         query: require_labels(query, &lost),
                         exclude_missing,
+                        is_background: false,
                         memory: memory.clone(),
                     };
                     narrowed.get_or_insert_with(new).blocks.push(ulid.to_string());
@@ -150,6 +161,7 @@ impl Plan {
             watermarks: watermarks.collect(),
             offered_blocks,
             query: query.clone(),
+            is_background: false,
             memory: memory.clone(),
         };
         let gateways = (!blocks.is_empty()).then(|| StoreGatewayQuery {
@@ -157,6 +169,7 @@ impl Plan {
             blocks,
             query: query.clone(),
             exclude_missing,
+            is_background: false,
             memory: memory.clone(),
         });
         let rows = filter.estimate_rows(state);
@@ -170,6 +183,13 @@ impl Plan {
             rows,
             summarised,
         }
+    }
+
+    /// Makes this the plan of a background request. Its catalog may lack the newest marks, so it goes to all ingesters.
+    pub(crate) fn into_background(mut self) -> Self {
+        self.ingesters.is_background = true;
+        self.gateways.iter_mut().chain(&mut self.narrowed).for_each(|request| request.is_background = true);
+        Self { marked: MarkedIngesters::Unknown, ..self }
     }
 
     /// Refuses the plan if it covers more rows than `samples_max`; 0 = no limit.

@@ -16,6 +16,7 @@ pub(crate) struct RequestState {
     pub(crate) shows_tenant: bool,
     /// A time on the monotonic clock. `None` if `querier.timeout` is 0.
     pub(crate) deadline: Option<Duration>,
+    pub(crate) is_background: bool,
     pub(crate) view: Arc<RequestView>,
     /// `None` for a request of the server itself.
     pub(crate) meter: Option<Arc<RequestMeter>>,

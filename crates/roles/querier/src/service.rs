@@ -112,6 +112,7 @@ impl Querier {
             partial,
             clock: own_clock,
             failover_timeout,
+            seen_ring: Arc::default(),
             metrics: metrics.clone(),
         };
         let tries = TrieCache::new(config.cache_bytes_max.as_usize());
@@ -150,6 +151,7 @@ impl QueryExecutor for Querier {
             tenants: tenants.into(),
             shows_tenant: tenants.len() > 1,
             deadline: (!config.timeout.is_zero()).then(|| clock.monotonic().saturating_add(config.timeout)),
+            is_background: origin == RequestOrigin::Background,
             view: Arc::default(),
             meter: (origin == RequestOrigin::Client).then(meter),
         };

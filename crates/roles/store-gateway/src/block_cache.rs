@@ -2,6 +2,7 @@
 //! updated after each use.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use flamelake_block::meta::Ulid;
 use flamelake_block::reader::{BlockReader, ReadError};
@@ -16,77 +17,118 @@ const WEIGHT_BYTES: u64 = 1024;
 
 /// The decoded samples of one block may use at most `1 / SAMPLES_SHARE` of the cache.
 const SAMPLES_SHARE: u64 = 4;
+/// Background queries get `1 / BACKGROUND_SHARE` of the cache.
+const BACKGROUND_SHARE: u64 = 8;
+/// Their blocks are closed after this time without use. It is longer than the usual pause between two rounds of findings.
+const BACKGROUND_IDLE_MAX: Duration = Duration::from_secs(7 * 60);
 
 type Key = (TenantId, Ulid);
+
+/// A part of the cache. Background queries have their own, so that they never evict what people use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Shelf {
+    Main,
+    Background,
+}
 
 /// Keeps blocks open between queries, and evicts those that were not used recently. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct BlockCache {
     bucket: Bucket,
-    open: Cache<Key, Arc<BlockReader>, foldhash::fast::RandomState>,
+    /// In the order of [`Shelf`].
+    shelves: [OpenBlocks; 2],
+    metrics: Metrics,
+}
+
+#[derive(Clone)]
+struct OpenBlocks {
+    readers: Cache<Key, Arc<BlockReader>, foldhash::fast::RandomState>,
     /// Maximum memory for the cached, decoded samples of one block.
     samples_bytes_max: usize,
     block_bytes_max: usize,
-    metrics: Metrics,
 }
 
 impl std::fmt::Debug for BlockCache {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("BlockCache").field("open", &self.open.entry_count()).finish_non_exhaustive()
+        f.debug_struct("BlockCache").field("bytes", &self.bytes()).finish_non_exhaustive()
+    }
+}
+
+impl OpenBlocks {
+    fn new(bytes_max: u64, idle_max: Option<Duration>) -> Self {
+        let mut builder = Cache::builder()
+            .max_capacity(bytes_max / WEIGHT_BYTES)
+            .weigher(|_: &Key, reader: &Arc<BlockReader>| weight(reader));
+        if let Some(idle_max) = idle_max {
+            builder = builder.time_to_idle(idle_max);
+        }
+        Self {
+            readers: builder.build_with_hasher(foldhash::fast::RandomState::default()),
+            samples_bytes_max: usize::try_from(bytes_max / SAMPLES_SHARE).unwrap_or(usize::MAX),
+            // Limit the cached symbols of one block to 3/4 of the cache. A block that grew larger than the whole cache would be evicted
+            // entirely.
+            block_bytes_max: usize::try_from(bytes_max / 4 * 3).unwrap_or(usize::MAX),
+        }
     }
 }
 
 impl BlockCache {
     pub(crate) fn new(bucket: Bucket, bytes_max: u64, metrics: Metrics) -> Self {
-        let open = Cache::builder()
-            .max_capacity(bytes_max / WEIGHT_BYTES)
-            .weigher(|_: &Key, reader: &Arc<BlockReader>| weight(reader))
-            .build_with_hasher(foldhash::fast::RandomState::default());
-        let samples_bytes_max = usize::try_from(bytes_max / SAMPLES_SHARE).unwrap_or(usize::MAX);
-        // Limit the cached symbols of one block to 3/4 of the cache. A block that grew larger than the whole cache would be evicted
-        // entirely.
-        let block_bytes_max = usize::try_from(bytes_max / 4 * 3).unwrap_or(usize::MAX);
-        Self { bucket, open, samples_bytes_max, block_bytes_max, metrics }
+        let background_bytes = bytes_max / BACKGROUND_SHARE;
+        let main = OpenBlocks::new(bytes_max - background_bytes, None);
+        Self { bucket, shelves: [main, OpenBlocks::new(background_bytes, Some(BACKGROUND_IDLE_MAX))], metrics }
     }
 
     /// Returns the block, opening it if necessary. Concurrent callers share one open.
-    pub(crate) async fn get(&self, tenant: &TenantId, ulid: Ulid) -> Result<Arc<BlockReader>, Arc<ReadError>> {
+    pub(crate) async fn get(
+        &self,
+        shelf: Shelf,
+        tenant: &TenantId,
+        ulid: Ulid,
+    ) -> Result<Arc<BlockReader>, Arc<ReadError>> {
+        let OpenBlocks { readers, samples_bytes_max, block_bytes_max } = &self.shelves[shelf as usize];
         let open = async {
             self.metrics.blocks_opened.inc();
             let reader = BlockReader::open(self.bucket.clone(), tenant, ulid).await?;
-            Ok(Arc::new(reader.with_sample_cache(self.samples_bytes_max).with_symbol_cache_limit(self.block_bytes_max)))
+            Ok(Arc::new(reader.with_sample_cache(*samples_bytes_max).with_symbol_cache_limit(*block_bytes_max)))
         };
-        self.open.try_get_with((tenant.clone(), ulid), open).await
+        readers.try_get_with((tenant.clone(), ulid), open).await
     }
 
     /// Updates the size that the cache has recorded for a block, after a read has loaded more of the block into memory.
-    pub(crate) async fn update_weight(&self, tenant: &TenantId, ulid: Ulid, reader: Arc<BlockReader>) {
-        self.open.insert((tenant.clone(), ulid), reader).await;
+    pub(crate) async fn update_weight(&self, shelf: Shelf, tenant: &TenantId, ulid: Ulid, reader: Arc<BlockReader>) {
+        self.shelves[shelf as usize].readers.insert((tenant.clone(), ulid), reader).await;
         self.settle().await;
     }
 
     /// Evicts all blocks of a tenant.
     pub(crate) async fn evict_tenant(&self, tenant: &TenantId) {
-        for key in Vec::from_iter(self.open.iter().map(|(key, _)| key).filter(|key| key.0 == *tenant)) {
-            self.open.invalidate(&*key).await;
+        for OpenBlocks { readers, .. } in &self.shelves {
+            for key in Vec::from_iter(readers.iter().map(|(key, _)| key).filter(|key| key.0 == *tenant)) {
+                readers.invalidate(&*key).await;
+            }
         }
         self.settle().await;
     }
 
     async fn settle(&self) {
         // Enforce the size limit now. The cache would otherwise wait for 64 changes, and blocks are large.
-        self.open.run_pending_tasks().await;
+        for shelf in &self.shelves {
+            shelf.readers.run_pending_tasks().await;
+        }
         self.metrics.cache_bytes.set(i64::try_from(self.bytes()).unwrap_or(i64::MAX));
     }
 
     /// The memory used by all cached blocks.
     pub(crate) fn bytes(&self) -> u64 {
-        self.open.weighted_size().saturating_mul(WEIGHT_BYTES)
+        self.shelves.iter().map(|shelf| shelf.readers.weighted_size().saturating_mul(WEIGHT_BYTES)).sum()
     }
 
     /// Evicts an unreadable block, so that the next query sees it if it has been repaired.
     pub(crate) async fn evict(&self, tenant: &TenantId, ulid: Ulid) {
-        self.open.invalidate(&(tenant.clone(), ulid)).await;
+        for shelf in &self.shelves {
+            shelf.readers.invalidate(&(tenant.clone(), ulid)).await;
+        }
     }
 }
 

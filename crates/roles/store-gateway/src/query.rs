@@ -20,6 +20,7 @@ use tokio::task::JoinSet;
 use tracing::{Instrument, warn};
 
 use crate::answer_cache::{AnswerCache, Subquery, cache_block_outline, choose_subqueries};
+use crate::block_cache::Shelf;
 use crate::error::StoreGatewayError;
 use crate::shared::GatewayState;
 use crate::shares::split_by_work;
@@ -42,14 +43,17 @@ pub(crate) async fn query(
     request: StoreGatewayQuery,
 ) -> Result<PartialAnswer, StatusError> {
     let blocks = parse(shared, &request).map_err(|error| StatusError::from_error_with_code(&error))?;
-    let StoreGatewayQuery { tenant, query, exclude_missing, memory, .. } = request;
+    let StoreGatewayQuery { tenant, query, exclude_missing, is_background, memory, .. } = request;
+    let cache = shared.results.begin_query(&tenant, shared.clock.monotonic()).in_background(is_background);
+    let names = PerQuerySymbolTableLookup::new(&tenant, shared.symboliser.as_ref()).in_background(is_background);
     let read = BlockRead {
         shared: Arc::clone(shared),
-        context: QueryContext { cache: shared.results.begin_query(&tenant, shared.clock.monotonic()), memory },
-        names: Arc::new(PerQuerySymbolTableLookup::new(&tenant, shared.symboliser.as_ref())),
+        context: QueryContext { cache, memory },
+        names: Arc::new(names),
         tenant,
         query: Arc::new(query),
         exclude_missing,
+        shelf: if is_background { Shelf::Background } else { Shelf::Main },
         job: JobId::unique(),
         sum: None,
     };
@@ -79,6 +83,7 @@ struct BlockRead {
     tenant: TenantId,
     query: Arc<Query>,
     exclude_missing: bool,
+    shelf: Shelf,
     job: JobId,
     /// If set, this builder adds up the samples of all blocks by stack, so that later queries of the same service can reuse the totals.
     /// Reading a block then returns a partial answer only for the rows that the builder could not take.
@@ -87,6 +92,10 @@ struct BlockRead {
 
 /// Answers the cacheable parts of the query, its *subqueries*, through the answer cache. Reads the remaining blocks directly.
 async fn read_with_cache(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAnswer, StatusError> {
+    // The answers of a background query are not cached, so they need not be computed in parts.
+    if read.shelf == Shelf::Background {
+        return Box::pin(read_concurrently(read, blocks)).await;
+    }
     let subqueries = choose_subqueries(&read.context.cache, &read.names, blocks, &read.query).await?;
     let is_in_subquery =
         |block: &Ulid| subqueries.iter().any(|subquery| subquery.blocks().binary_search(block).is_ok());
@@ -266,7 +275,8 @@ async fn execute_block(
     select: impl FnOnce(&BlockMeta) -> Range<usize>,
 ) -> Result<(PartialAnswers, Option<usize>), ProfileSourceError> {
     let BlockRead { shared, tenant, query, sum, .. } = read;
-    let reader = shared.cache.get(tenant, block).await.map_err(|error| ProfileSourceError::from(&*error))?;
+    let reader =
+        shared.cache.get(read.shelf, tenant, block).await.map_err(|error| ProfileSourceError::from(&*error))?;
     cache_block_outline(&read.context.cache, reader.meta());
     let before = reader.memory_bytes();
     let selected = select(reader.meta());
@@ -296,7 +306,7 @@ async fn execute_block(
     }
     // A reader caches the data that it has loaded, so update its size in the block cache.
     if reader.memory_bytes() != before {
-        shared.cache.update_weight(tenant, block, reader).await;
+        shared.cache.update_weight(read.shelf, tenant, block, reader).await;
     }
     Ok((parts, rest))
 }

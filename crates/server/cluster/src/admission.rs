@@ -226,6 +226,7 @@ mod tests {
             watermarks: Vec::new(),
             offered_blocks: Vec::new(),
             query: Query::new(selection, kind::LabelNames),
+            is_background: false,
             memory: QueryMemoryAccount::default(),
         };
         assert_eq!(admitting.query(request).await.unwrap().stats.ring_epoch, ring.handle().member_list_version());

@@ -81,6 +81,7 @@ impl ClusterBroadcaster for ClusterRequestBroadcaster {
             ClusterBroadcastTopic::Admin => None,
             ClusterBroadcastTopic::Pushes => Some(ClusterRole::Distributor),
             ClusterBroadcastTopic::StoredBytes => Some(ClusterRole::Compactor),
+            ClusterBroadcastTopic::Checks => Some(ClusterRole::Querier),
         };
         let snapshot = self.ring.snapshot();
         let mut others = Vec::from_iter(snapshot.members().iter().filter(|seen| seen.healthy).map(|seen| &seen.member));

@@ -98,6 +98,11 @@ impl LocalRingView {
         self.ring.snapshot().querier_for_recording_rules(tenant).is_some_and(|member| member.id == self.own)
     }
 
+    /// Whether this process checks a service for incidents. While the ring changes, this may be true in two processes.
+    pub fn is_checker_of(&self, tenant: &TenantId, service: &str) -> bool {
+        self.ring.snapshot().querier_for_service(tenant, service).is_some_and(|member| member.id == self.own)
+    }
+
     /// Whether the cluster can assign work to this process: it is alive and `ACTIVE`, and can read the current storage format.
     pub fn can_be_assigned_work(&self) -> bool {
         self.ring.snapshot().members().iter().any(|seen| seen.member.id == self.own && seen.accepts_work())

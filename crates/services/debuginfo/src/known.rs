@@ -111,13 +111,23 @@ impl TableListingCache {
 
     /// The tenant's tables, from the cache unless the entry has expired.
     pub(crate) async fn get(&self, tenant: &TenantId) -> Result<Arc<KnownTables>, StatusError> {
+        self.get_within(tenant, Duration::ZERO).await
+    }
+
+    /// Like [`Self::get`], but accepts an entry of the age `age_max`, if that is more than the refresh interval.
+    pub(crate) async fn get_within(
+        &self,
+        tenant: &TenantId,
+        age_max: Duration,
+    ) -> Result<Arc<KnownTables>, StatusError> {
+        let age_max = age_max.max(self.refresh_interval);
         let now = self.clock.monotonic();
         let life = self.lives.current(tenant);
         let (earlier, changes) = {
             let tenants = self.tenants.lock();
             (tenants.by_tenant.get(&life).cloned(), tenants.changes)
         };
-        if let Some(known) = earlier.as_ref().filter(|it| now.saturating_sub(it.listed_at) < self.refresh_interval) {
+        if let Some(known) = earlier.as_ref().filter(|it| now.saturating_sub(it.listed_at) < age_max) {
             return Ok(Arc::clone(known));
         }
         let listed = self.store.list(tenant).await?;

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use flamelake_model::{StatusError, TenantId};
 use flamelake_query_engine::CacheKey;
@@ -15,6 +16,8 @@ use crate::symboliser::Symboliser;
 
 /// Maximum number of symbol tables whose version one query reads from the bucket at the same time.
 const READS_MAX: usize = 16;
+/// Background queries run every minute, and list the tables only this often.
+const BACKGROUND_AGE_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// A list of build ids, each with the version of its symbol table.
 #[derive(Debug, Default, Hash)]
@@ -33,12 +36,19 @@ pub struct PerQuerySymbolTableLookup {
     /// The symboliser that resolves native addresses. `None` if symbolisation is disabled, in which case addresses stay unresolved.
     pub(crate) symboliser: Option<Symboliser>,
     known: OnceCell<Arc<KnownTables>>,
+    is_background: bool,
 }
 
 impl PerQuerySymbolTableLookup {
     /// Creates one query's view of the tenant's symbol tables. This sends no request to the bucket.
     pub fn new(tenant: &TenantId, symboliser: Option<&Symboliser>) -> Self {
-        Self { tenant: tenant.clone(), symboliser: symboliser.cloned(), known: OnceCell::new() }
+        Self { tenant: tenant.clone(), symboliser: symboliser.cloned(), known: OnceCell::new(), is_background: false }
+    }
+
+    /// Says whether the query is a background query, which accepts an older list of the tables.
+    #[must_use]
+    pub fn in_background(self, is_background: bool) -> Self {
+        Self { is_background, ..self }
     }
 
     /// Returns a cache key for the current symbol tables of these build ids, which are given as in pprof mappings. Returns `None` if none
@@ -53,7 +63,8 @@ impl PerQuerySymbolTableLookup {
         let mut tables = TableList::default();
         let ids = BTreeSet::from_iter(build_ids.iter().filter_map(|id| BuildId::from_mapping(id)));
         let Some(symboliser) = self.symboliser.as_ref().filter(|_| !ids.is_empty()) else { return Ok(tables) };
-        let known = self.known.get_or_try_init(|| symboliser.listing_cache().get(&self.tenant)).await?;
+        let age_max = if self.is_background { BACKGROUND_AGE_MAX } else { Duration::ZERO };
+        let known = self.known.get_or_try_init(|| symboliser.listing_cache().get_within(&self.tenant, age_max)).await?;
         let (listed, missing): (Vec<BuildId>, Vec<BuildId>) = ids.into_iter().partition(|id| known.contains(id));
         missing.iter().for_each(|id| symboliser.request_fetch(&self.tenant, id));
         for ids in listed.chunks(READS_MAX) {

@@ -66,8 +66,10 @@ impl<'a> SymbolisedProfileSource<'a> {
         let mut layer = key.as_ref().and_then(|key| self.cache.get::<NameLayer>(key)).unwrap_or_default();
         if layer.stack_count() < base.stack_count() {
             self.extend(Arc::make_mut(&mut layer), &*base, tables).await?;
-            if let Some(key) = &key {
-                self.cache.try_insert(key, &layer);
+            match &key {
+                Some(key @ NameLayerKey::Head(..)) => _ = self.cache.try_insert_for_next_minute(key, &layer),
+                Some(key) => _ = self.cache.try_insert(key, &layer),
+                None => {}
             }
         }
         Ok(Overlay { base, layer })

@@ -18,5 +18,8 @@ mod tests;
 pub use self::config::FindingsConfig;
 pub use self::error::FindingsConfigError;
 pub use self::service::check::minute::MinuteCheck;
+pub use self::service::check::progress::CheckProgress;
 pub use self::service::keep::store::FindingStore;
-pub use self::service::{FindingsService, FindingsServiceDeps, ListTenantsFn, ReadArrivalsFn, ShouldCheckTenantFn};
+pub use self::service::{
+    FindingsService, FindingsServiceDeps, ListTenantsFn, ReadArrivalsFn, ShouldCheckServiceFn, ShouldCheckTenantFn,
+};

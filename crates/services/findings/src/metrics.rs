@@ -17,6 +17,8 @@ flamelake_runtime::metrics! {
             "Checks of one service for incidents, by outcome: ok, failed.", &["outcome"];
         incidents_checked: IntGauge = "flamelake_findings_incidents_checked_timestamp_seconds",
             "End of the last minute that this querier has checked for incidents, as a Unix time. 0 before the first check.";
+        incidents_lag: IntGauge = "flamelake_findings_incidents_lag_seconds",
+            "Time since the end of the oldest minute that this querier has yet to check for incidents. 0 if none is due.";
         notifications: IntCounterVec = "flamelake_findings_notifications_total",
             "Findings posted to receivers, by outcome: sent, failed, unknown.", &["outcome"];
         receivers_failing: IntGauge = "flamelake_findings_receivers_failing",

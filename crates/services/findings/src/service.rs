@@ -10,6 +10,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flamelake_api::roles::inquiry::ClusterBroadcaster;
 use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
 use flamelake_catalog::CatalogStore;
 use flamelake_config::LimitsSource;
@@ -24,8 +25,11 @@ use prometheus::Registry;
 
 use self::check::minute::MinuteCheck;
 use self::check::minute_schedule::MinuteSchedule;
+use self::check::progress::CheckProgress;
 use self::check::reader::ProfileReader;
 use self::check::requests::Prometheus;
+use self::check::sharing::Colleagues;
+use self::check::tenants::TenantListing;
 use self::keep::store::FindingStore;
 use self::send::Outbox;
 use self::serve::alerts::Directories;
@@ -40,6 +44,9 @@ pub(crate) const CLOCK_POLL: Duration = Duration::from_millis(250);
 /// A callback that returns whether this process should check a tenant for findings. If it returns `true` in two processes at once, both do
 /// the work, but no chat message is sent twice.
 pub type ShouldCheckTenantFn = Arc<dyn Fn(&TenantId) -> bool + Send + Sync>;
+
+/// Like [`ShouldCheckTenantFn`], for the incidents of one service.
+pub type ShouldCheckServiceFn = Arc<dyn Fn(&TenantId, &str) -> bool + Send + Sync>;
 
 /// A callback that returns some tenants.
 pub type ListTenantsFn = Arc<dyn Fn() -> BoxFuture<'static, BTreeSet<TenantId>> + Send + Sync>;
@@ -66,8 +73,14 @@ pub struct FindingsServiceDeps {
     pub catalog: Arc<CatalogStore>,
     /// How long findings and releases stay stored after they have passed the retention.
     pub retention_grace: Duration,
-    /// Decides which tenants this process checks for findings.
+    /// Decides for which tenants this process runs the rounds, and repeats the alerts.
     pub owns: ShouldCheckTenantFn,
+    /// Decides which tenants are checked at all.
+    pub is_active: ShouldCheckTenantFn,
+    /// Decides which services this process checks for incidents.
+    pub owns_service: ShouldCheckServiceFn,
+    /// Reaches the other queriers.
+    pub members: Arc<dyn ClusterBroadcaster>,
     /// The source of time.
     pub clock: SharedClock,
     /// Where metrics are registered.
@@ -92,6 +105,9 @@ pub struct FindingsService {
     pub(crate) http: SharedClient,
     pub(crate) outbox: Arc<Outbox>,
     pub(crate) minutes: Arc<MinuteSchedule>,
+    pub(crate) progress: Arc<CheckProgress>,
+    pub(crate) colleagues: Arc<Colleagues>,
+    pub(crate) listing: Arc<TenantListing>,
     pub(crate) directories: Arc<Directories>,
     /// The tenants for which this process is currently running a refresh.
     pub(crate) refreshing: Arc<Mutex<BTreeSet<TenantId>>>,
@@ -110,6 +126,9 @@ impl FindingsService {
             http: SharedClient::default(),
             outbox: Arc::new(Outbox::new(config)?),
             minutes: Arc::default(),
+            progress: Arc::new(CheckProgress::new(Arc::clone(&deps.limits), Arc::clone(&deps.clock))),
+            colleagues: Arc::default(),
+            listing: Arc::default(),
             directories: Arc::default(),
             refreshing: Arc::default(),
             deps,
@@ -126,13 +145,15 @@ impl FindingsService {
         self.deps.clock.unix_nanos() / 1_000_000
     }
 
-    /// Lists the tenants that may have findings enabled.
-    pub(crate) async fn list_tenants_to_check(&self) -> Result<Vec<TenantId>, StatusError> {
-        let limits = &self.deps.limits;
-        match limits.limits_of_unlisted_tenants().iter().any(|shared| shared.findings_enabled) {
-            true => self.store.list_tenants().await,
-            false => Ok(limits.tenants_with_overrides()),
-        }
+    /// Returns what answers the other queriers. It must be registered for the topic `Checks` of [`FindingsServiceDeps::members`].
+    pub fn progress(&self) -> &Arc<CheckProgress> {
+        &self.progress
+    }
+
+    /// Makes the background queries that follow see all blocks and deletes that are stored now.
+    pub(crate) async fn refresh_catalog(&self, tenant: &TenantId) -> Result<(), StatusError> {
+        let loaded = self.deps.catalog.load_without_periodic_listing(tenant).await;
+        loaded.map(drop).map_err(|error| StatusError::from_error_with_code(&error))
     }
 
     pub(crate) fn reader(&self, tenant: &TenantId, urgency: QueryPriority) -> ProfileReader {

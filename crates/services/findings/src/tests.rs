@@ -4,6 +4,7 @@
 mod receiver;
 mod life;
 mod incidents;
+mod sharing;
 mod sending;
 mod harm;
 mod alerts;
@@ -11,12 +12,13 @@ mod upgrade;
 mod model;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use flamelake_api::roles::inquiry::{ClusterBroadcastHandler as _, ClusterBroadcastTopic, ClusterBroadcaster};
 use flamelake_api::roles::{
     DeletedProfiles, ProfileAbsenceQuery, ProfileQueryRunner, ProfileRemovalListener as _, ProfileTotalsQuery,
     ProfileTotalsReader, QueryPriority, SeriesGroupAggregate,
@@ -50,7 +52,7 @@ use crate::service::keep::document::{FindingsDocument, StoredRelease, finding_id
 use crate::service::keep::fault::{Clues, Fault};
 use crate::service::keep::verdict::Verdict;
 use crate::service::serve::answers::FindingFilter;
-use crate::{FindingsConfig, FindingsService, FindingsServiceDeps, MinuteCheck};
+use crate::{CheckProgress, FindingsConfig, FindingsService, FindingsServiceDeps, MinuteCheck};
 
 const NOW_MS: i64 = 1_800_000_000_000;
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -132,10 +134,39 @@ impl CheckMinute for ScriptedFinder {
     }
 }
 
+/// The ring of a test. It has each process that checks, until that is dropped.
+#[derive(Default)]
+struct Queriers {
+    members: Mutex<Vec<Weak<CheckProgress>>>,
+    has_older_release: AtomicBool,
+}
+
+#[async_trait]
+impl ClusterBroadcaster for Queriers {
+    async fn ask_in_json(
+        &self,
+        _: ClusterBroadcastTopic,
+        request: Vec<u8>,
+    ) -> Vec<(String, Result<Vec<u8>, StatusError>)> {
+        let members = self.members.lock().clone();
+        let mut answers = Vec::new();
+        for (number, member) in members.iter().enumerate().filter_map(|(number, it)| Some((number, it.upgrade()?))) {
+            answers.push((number.to_string(), member.answer(&request).await));
+        }
+        if self.has_older_release.load(Ordering::Relaxed) {
+            answers.push(("old".to_owned(), Err(StatusError::unimplemented("no such topic"))));
+        }
+        answers
+    }
+}
+
 struct World {
+    queriers: Arc<Queriers>,
     finder: Arc<ScriptedFinder>,
     bucket: Bucket,
     faults: StorageFaults,
+    /// Has the counts of the requests to the bucket.
+    bucket_metrics: Registry,
     clock: FakeClock,
     querier: Arc<EmptyQuerier>,
     tenant: TenantId,
@@ -146,9 +177,23 @@ impl World {
         let clock = FakeClock::at_unix_nanos(NOW_MS * 1_000_000);
         let tenant = TenantId::parse("shop").unwrap();
         let faults = StorageFaults::default();
+        let bucket_metrics = Registry::new();
         let store = FaultyStore::new(Arc::new(object_store::memory::InMemory::new()), faults.clone());
-        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDependencies::default());
-        Self { finder: Arc::default(), bucket, faults, clock, querier: Arc::default(), tenant }
+        let bucket = Bucket::from_store(
+            Arc::new(store),
+            RetryPolicy::single_attempt(),
+            BucketDependencies { registry: bucket_metrics.clone(), ..BucketDependencies::default() },
+        );
+        Self {
+            queriers: Arc::default(),
+            bucket_metrics,
+            finder: Arc::default(),
+            bucket,
+            faults,
+            clock,
+            querier: Arc::default(),
+            tenant,
+        }
     }
 
     fn start(&self, webhook_url: &str, is_owner: bool) -> FindingsService {
@@ -171,14 +216,16 @@ impl World {
             catalog: Arc::new(catalog),
             retention_grace: 2 * DAY,
             owns: Arc::new(move |_| is_owner),
+            is_active: Arc::new(move |_| is_owner),
+            owns_service: Arc::new(move |_, _| is_owner),
+            members: Arc::clone(&self.queriers) as _,
             clock: self.clock.to_shared_clock(),
             registry: Registry::new(),
         };
-        FindingsService::new(
-            &FindingsConfig { webhook_url: Secret::new(webhook_url), ..FindingsConfig::default() },
-            deps,
-        )
-        .unwrap()
+        let config = FindingsConfig { webhook_url: Secret::new(webhook_url), ..FindingsConfig::default() };
+        let findings = FindingsService::new(&config, deps).unwrap();
+        self.queriers.members.lock().extend(is_owner.then(|| Arc::downgrade(findings.progress())));
+        findings
     }
 
     async fn store(&self, findings: &FindingsService, changes: &[Verdict]) -> FindingsDocument {

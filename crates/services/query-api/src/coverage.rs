@@ -39,6 +39,14 @@ pub(crate) struct CoverageInput {
     pub(crate) counts_idle_edges: bool,
 }
 
+/// What a coverage has shown about the senders of some profiles. It saves queries when their next minutes are read.
+#[derive(Debug)]
+pub(crate) struct KnownSenders {
+    pub(crate) sample_labels: SampleLabelNamesByService,
+    /// Whether profilers of machines were among them. These then ran before the next minutes began.
+    pub(crate) has_machines: bool,
+}
+
 impl CoverageInput {
     /// Builds the input for one selection, such that the answer lists each process separately. Processes are neither grouped by labels nor
     /// added up.
@@ -70,7 +78,7 @@ impl QueryApi {
             steps = TimeSteps::new(range, Some(step_ms));
         }
         let mut cell_ms = steps.push_summary_resolution_ms();
-        let mut sample_labels = SampleLabelNamesByService::default();
+        let mut sample_labels = request.senders.as_ref().map(|it| it.sample_labels.clone()).unwrap_or_default();
         let parts = loop {
             match self.fetch_coverage(request, input, cell_ms, &mut sample_labels).await {
                 Ok(parts) => break parts,
@@ -112,7 +120,8 @@ impl QueryApi {
         };
         let since = |since_ms: i64| Ok(Some(MachineUptime { since_ms, now_ms: self.now().0.0 }));
         let start_ms = selection.range.start().0;
-        if first_ms.saturating_sub(start_ms) <= REPORT_INTERVAL_MS {
+        let has_run_before = request.senders.as_ref().is_some_and(|senders| senders.has_machines);
+        if has_run_before || first_ms.saturating_sub(start_ms) <= REPORT_INTERVAL_MS {
             return since(start_ms);
         }
         let oldest_ms = self.now().retained_range(self.limits(request).lookback).start().0;
@@ -122,14 +131,19 @@ impl QueryApi {
         };
 
         // The catalog knows when the tenant's data begins, but not who has sent it.
-        let any_sender = select(start_ms.saturating_sub(DAY_MS), first_ms, Selector::all());
+        let any_sender = select(start_ms.saturating_sub(DAY_MS), selection.range.end().0, Selector::all());
         let data: Option<TimeSpan> = self.execute(request, Query::new(any_sender, kind::TimeSpan)).await?;
         let begin_ms = data.map_or(first_ms, |data| data.min.to_ms().0).clamp(start_ms, first_ms);
         let marked = Selector::all().with_equal(label_name::MACHINE_PROFILER_LABEL, "true");
-        let earlier = select(begin_ms.saturating_sub(DAY_MS), begin_ms + REPORT_INTERVAL_MS, marked);
-        let types = kind::LabelValues { name: label_name::PROFILE_TYPE.to_owned() };
-        let types: BTreeSet<String> = self.execute(request, Query::new(earlier, types)).await?;
-        since(if types.is_empty() { first_ms } else { begin_ms })
+        // A day of a large cluster has many series, and its last seconds usually have the answer.
+        for reach_ms in [REPORT_INTERVAL_MS, DAY_MS] {
+            let earlier = select(begin_ms.saturating_sub(reach_ms), begin_ms + REPORT_INTERVAL_MS, marked.clone());
+            let types = kind::LabelValues { name: label_name::PROFILE_TYPE.to_owned() };
+            if !self.execute::<BTreeSet<String>>(request, Query::new(earlier, types)).await?.is_empty() {
+                return since(begin_ms);
+            }
+        }
+        since(first_ms)
     }
 
     /// Queries when profiles of each selected type were pushed, and their totals.

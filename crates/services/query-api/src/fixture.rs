@@ -17,8 +17,17 @@ use crate::{QueryApi, QueryApiDeps};
 
 /// Returns an API that answers every query with `result`. Each answer also says that it has left out `block X: cut`.
 pub(crate) fn api_with_results(limits: Limits, result: fn(&Query) -> PartialResult) -> QueryApi {
+    let stats = QueryStats { excluded: vec!["block X: cut".to_owned()], ..QueryStats::default() };
+    api_with_answers(limits, move |query| PartialAnswer { result: result(query), stats: stats.clone() })
+}
+
+/// Returns an API whose queries get what `answer` returns.
+pub(crate) fn api_with_answers(
+    limits: Limits,
+    answer: impl Fn(&Query) -> PartialAnswer + Send + Sync + 'static,
+) -> QueryApi {
     QueryApi::new(QueryApiDeps {
-        executor: Arc::new(FixedResults(result)),
+        executor: Arc::new(FixedResults(Arc::new(answer))),
         limits: Arc::new(Arc::new(limits)),
         promql_samples_max: usize::MAX,
         kept_paths_bytes_max: 0,
@@ -28,8 +37,14 @@ pub(crate) fn api_with_results(limits: Limits, result: fn(&Query) -> PartialResu
     })
 }
 
-#[derive(Clone, Debug)]
-struct FixedResults(fn(&Query) -> PartialResult);
+#[derive(Clone)]
+struct FixedResults(Arc<dyn Fn(&Query) -> PartialAnswer + Send + Sync>);
+
+impl std::fmt::Debug for FixedResults {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("FixedResults").finish_non_exhaustive()
+    }
+}
 
 #[async_trait]
 impl QueryExecutor for FixedResults {
@@ -57,8 +72,7 @@ impl QuerierRequest for FixedResults {
     }
 
     async fn execute(&self, query: &Query, _: &Allowance) -> Result<PartialAnswer, StatusError> {
-        let stats = QueryStats { excluded: vec!["block X: cut".to_owned()], ..QueryStats::default() };
-        Ok(PartialAnswer { result: self.0(query), stats })
+        Ok(self.0(query))
     }
 
     async fn load_hourly_sums(&self, _: i64) -> Result<Vec<Arc<dyn HourlySumsBlock>>, StatusError> {

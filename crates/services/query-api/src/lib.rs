@@ -28,6 +28,7 @@ mod functions;
 mod readings;
 mod compare;
 mod overview;
+mod joint;
 mod window_totals;
 mod profile_reads;
 mod labels;
@@ -39,6 +40,6 @@ mod metrics;
 mod fixture;
 
 pub use overview::{
-    IncidentVerdict, LOOKS_PER_FULL_READ, MinuteVerdicts, ServiceDetector, StoredFindings, TenantMinute,
+    IncidentVerdict, MinuteVerdicts, Reading, ServiceDetector, ServiceMinute, StoredFindings, TenantMinute,
 };
 pub use service::{QueryApi, QueryApiDeps};

@@ -29,7 +29,7 @@ impl ProfileQueryRunner for QueryApi {
         mut query: Query,
         urgency: QueryPriority,
     ) -> Result<PartialResult, StatusError> {
-        let request = self.begin_own_request(tenant);
+        let request = self.begin_check_request(tenant, urgency);
         self.exclude_sums(&request, &mut query.selection).await?;
         Box::pin(self.run_complete(&request, urgency, self.execute(&request, query))).await
     }
@@ -41,7 +41,7 @@ impl ProfileQueryRunner for QueryApi {
         cell_ms: i64,
         urgency: QueryPriority,
     ) -> Result<(Coverage, SampleLabelNamesByService), StatusError> {
-        let request = self.begin_own_request(tenant);
+        let request = self.begin_check_request(tenant, urgency);
         self.exclude_sums(&request, &mut selection).await?;
         let input = CoverageInput::per_process(selection, None);
         let mut sample_labels = SampleLabelNamesByService::default();
@@ -52,6 +52,13 @@ impl ProfileQueryRunner for QueryApi {
 }
 
 impl QueryApi {
+    fn begin_check_request(&self, tenant: &TenantId, urgency: QueryPriority) -> Request {
+        match urgency {
+            QueryPriority::Interactive => self.begin_own_request(tenant),
+            QueryPriority::Background => self.begin_background_request(tenant),
+        }
+    }
+
     /// Makes a selection skip old data that is stored as one sum per hour. The search for regressions and leaks needs values per process
     /// and per minute, which these sums do not have.
     async fn exclude_sums(&self, request: &Request, selection: &mut Selection) -> Result<(), StatusError> {

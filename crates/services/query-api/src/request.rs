@@ -7,6 +7,8 @@ use flamelake_model::TenantId;
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 
 use crate::check::Now;
+use crate::coverage::KnownSenders;
+use crate::joint::Seat;
 use crate::limits::RequestLimits;
 use crate::notices::Notices;
 
@@ -26,6 +28,10 @@ pub(crate) struct Request {
     pub(crate) querier: Arc<dyn QuerierRequest>,
     /// The account of the attempt that [`QueryApi::in_budget`](crate::QueryApi::in_budget) has started.
     pub(crate) memory: QueryMemoryAccount,
+    /// If set, the queries run jointly with those of other services.
+    pub(crate) seat: Option<Arc<Seat>>,
+    /// What an earlier request has learnt about the senders of the same profiles.
+    pub(crate) senders: Option<Arc<KnownSenders>>,
 }
 
 impl Request {

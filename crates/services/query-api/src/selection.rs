@@ -32,7 +32,9 @@ use flamelake_readings::weighted_tree::{
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 
 use self::goroutines::runtime_frames_to_trim;
-pub(crate) use self::types::{ANY_TYPE, StoredSelections, join_first_names, missing_data_notes, presumed_type};
+pub(crate) use self::types::{
+    ANY_TYPE, StoredSelections, join_first_names, missing_data_notes, presumed_type, restrict_to_services,
+};
 use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::coverage::CoverageInput;
@@ -239,7 +241,7 @@ impl<'a> ResolvedSelection<'a> {
     pub(crate) fn restrict_to_services(&self, services: &[String]) -> Result<Self, StatusError> {
         let mut own = self.clone();
         for group in &mut own.groups {
-            group.selection = types::restrict_to_services(&group.selection, MatchOp::Matches, services)?;
+            group.selection = restrict_to_services(&group.selection, MatchOp::Matches, services)?;
         }
         Ok(own)
     }

@@ -123,6 +123,11 @@ impl QueryApi {
         self.begin(std::slice::from_ref(tenant), RequestOrigin::Server)
     }
 
+    /// Like [`Self::begin_own_request`], for the periodic checks for findings.
+    pub(crate) fn begin_background_request(&self, tenant: &TenantId) -> Request {
+        self.begin(std::slice::from_ref(tenant), RequestOrigin::Background)
+    }
+
     fn begin(&self, tenants: &[TenantId], origin: RequestOrigin) -> Request {
         let read_limits = |tenant: &TenantId| TenantLimits {
             tenant: tenant.clone(),
@@ -137,6 +142,8 @@ impl QueryApi {
             notices: Notices::default(),
             querier: self.executor().begin_request(tenants, origin),
             memory: QueryMemoryAccount::default(),
+            seat: None,
+            senders: None,
         }
     }
 
@@ -224,7 +231,10 @@ impl QueryApi {
 
     /// The body of [`Self::execute`]. It has no type parameters, so it is compiled once instead of once per kind of result.
     #[boxed]
-    async fn execute_any_kind(&self, request: &Request, query: Query) -> Result<PartialResult, StatusError> {
+    pub(crate) async fn execute_any_kind(&self, request: &Request, query: Query) -> Result<PartialResult, StatusError> {
+        if let Some(seat) = &request.seat {
+            return Box::pin(seat.ask(query, &request.memory)).await;
+        }
         let tenants = request.list_allowances(&query.selection.selector);
         let attempt =
             async |memory| request.querier.execute(&query, &Allowance { tenants: Arc::clone(&tenants), memory }).await;

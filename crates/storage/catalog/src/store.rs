@@ -144,6 +144,12 @@ impl CatalogStore {
         self.cache_for(tenant).get(tenant).map(|confirmed| confirmed.state)
     }
 
+    /// Like [`cached_state`](Self::cached_state), but only if it was the newest state less than `age_max` ago.
+    pub fn recent_state(&self, tenant: &TenantId, age_max: Duration) -> Option<Arc<CatalogState>> {
+        let confirmed = self.cache_for(tenant).get(tenant)?;
+        (confirmed.at.max_elapsed_of_both_clocks(&self.inner.clock) < age_max).then_some(confirmed.state)
+    }
+
     /// Forgets the cached catalog of a tenant that is being erased, and stops the timers that delay the deletion of its blocks. Otherwise
     /// the tenant's missing catalog would be mistaken for data loss.
     pub fn clear_in_memory_tenant_state(&self, tenant: &TenantId) {

@@ -8,10 +8,13 @@
 mod slices;
 mod cells;
 
-use flamelake_model::function_series::FunctionSeriesResult;
-use flamelake_model::query::{Query, QueryStats, kind};
+use std::sync::Arc;
+
+use flamelake_model::function_series::{FunctionSelector, FunctionSeriesResult};
+use flamelake_model::query::{Query, QueryStats, SampleFilter, kind};
 use flamelake_model::rows::SampleBatch;
 use flamelake_model::top_k::SelfAndTotalCalculator;
+use flamelake_runtime::query_memory::MemoryReservation;
 use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
 use flamelake_symbols::SymbolSource;
 
@@ -24,7 +27,7 @@ use crate::leaves::LeafMap;
 use crate::partition_sum::{PartitionSumReader, starts_from_sums};
 use crate::sample_filter::RowFilter;
 use crate::select::{SelectedPartition, SeriesFilter, reads_rollups, select_series};
-use crate::stack_filter::{function_tree, with_trie};
+use crate::stack_filter::{filtered_tree, function_tree, narrow_tree, with_trie};
 use crate::stack_sums::{StackSums, read_samples, unknown_stack_error};
 use crate::{ProfileSource, ProfileSourceError, QueryContext};
 
@@ -47,55 +50,104 @@ pub(crate) async fn query_function_series(
     let has_functions = !kind.functions.is_empty_name_set();
     let mut cells = FunctionSeriesBuilder::new(grid, &kind.group_by);
     let mut charge = context.memory.reserve_nothing();
+    let narrows = has_functions && context.cache.is_background();
     for partition in select_series(source, &filter).await? {
-        let symbols = function_tree(source, &partition, &query.filter, has_functions, context).await?;
-        let symbols = if has_functions { with_trie(symbols, &context.cache) } else { symbols };
-        let site = CallSite::resolve(&*symbols, &query.filter.call_site);
-        if site.rejects_all() {
+        let symbols = match (narrows, has_functions) {
+            (true, _) => filtered_tree(source, &partition, &query.filter, true, context).await?,
+            (_, true) => {
+                with_trie(function_tree(source, &partition, &query.filter, true, context).await?, &context.cache)
+            }
+            (_, false) => function_tree(source, &partition, &query.filter, false, context).await?,
+        };
+        let mut tree = (!narrows).then(|| ResolvedTree::new(Arc::clone(&symbols), &query.filter, &mut cells));
+        if tree.as_ref().is_some_and(|tree| tree.site.rejects_all()) {
             continue;
         }
         let groups = cells.resolve_groups(&partition);
         let slices = Slices::plan(source, &partition, &filter, &rows, grid, &groups, by_rollups).await?;
+        let stack_count = symbols.stack_count();
         let reader = SliceReader {
             source,
             partition: &partition,
-            symbols: &*symbols,
-            site,
-            leaves: LeafMap::resolve(&*symbols, &query.filter.leaf_skips),
+            stack_count,
             filter: &filter,
             rows: &rows,
             grid,
             groups,
             by_rollups,
         };
-        let trie = symbols.trie().filter(|_| has_functions);
-        let mut fold = trie.as_deref().map(SelfAndTotalCalculator::new);
-        cells.start_partition(&*symbols);
         for slice in slices {
             let sums = reader.sum(&slice, stats).await?;
-            let mut since_pause = 0;
-            for (cell, sums) in slice.cells.iter().zip(sums) {
-                let mut values = sums.into_parts();
-                reader.leaves.replace_stacks(&*symbols, &reader.site, &mut values);
-                cells.add_total(*cell, values.iter().fold(0, |total, (_, value)| total.wrapping_add(*value)));
-                since_pause += values.len();
-                if let Some(fold) = &mut fold {
-                    values.sort_unstable_by_key(|(node, _)| *node);
-                    let by_name_id = fold.compute_sums(&values);
-                    cells.add_functions(*cell, &by_name_id, &*symbols, &kind.functions);
-                    since_pause += by_name_id.function_name_ids().len();
+            if narrows {
+                let narrow = narrow_tree(&symbols, &list_stacks(&sums), &query.filter, context).await;
+                if tree.as_ref().is_none_or(|tree| !Arc::ptr_eq(&tree.symbols, &narrow)) {
+                    tree = Some(ResolvedTree::new(narrow, &query.filter, &mut cells));
                 }
-                cells.check_size()?;
-                charge.resize_to_bytes(cells.memory_bytes()).await;
-                if since_pause >= LOOP_ITERATIONS_BETWEEN_YIELDS {
-                    yield_to_other_tasks().await;
-                    since_pause = 0;
-                }
+            }
+            if let Some(tree) = &tree {
+                tree.add_slice(&slice, sums, &kind.functions, &mut cells, &mut charge).await?;
             }
             yield_to_other_tasks().await;
         }
     }
     cells.finish()
+}
+
+/// Lists the stacks that have a value. A stack can occur several times.
+fn list_stacks(sums: &[StackSums]) -> Vec<u32> {
+    let mut stacks = Vec::new();
+    sums.iter().for_each(|sums| sums.for_each_sum(|stack, _| stacks.push(stack)));
+    stacks
+}
+
+/// A function tree, with what a query's filter means in it.
+struct ResolvedTree {
+    symbols: Arc<dyn SymbolSource>,
+    site: CallSite,
+    leaves: LeafMap,
+}
+
+impl ResolvedTree {
+    /// Also makes `cells` forget the names of the previous tree.
+    fn new(symbols: Arc<dyn SymbolSource>, filter: &SampleFilter, cells: &mut FunctionSeriesBuilder<'_>) -> Self {
+        cells.start_tree(&*symbols);
+        let site = CallSite::resolve(&*symbols, &filter.call_site);
+        Self { site, leaves: LeafMap::resolve(&*symbols, &filter.leaf_skips), symbols }
+    }
+
+    /// Turns the sums of a slice's stacks into values of functions, and adds them to `cells`.
+    async fn add_slice(
+        &self,
+        slice: &Slice,
+        sums: Vec<StackSums>,
+        functions: &FunctionSelector,
+        cells: &mut FunctionSeriesBuilder<'_>,
+        charge: &mut MemoryReservation,
+    ) -> Result<(), ProfileSourceError> {
+        let symbols = &*self.symbols;
+        let trie = symbols.trie().filter(|_| !functions.is_empty_name_set());
+        let mut fold = trie.as_deref().map(SelfAndTotalCalculator::new);
+        let mut since_pause = 0;
+        for (cell, sums) in slice.cells.iter().zip(sums) {
+            let mut values = sums.into_parts();
+            self.leaves.replace_stacks(symbols, &self.site, &mut values);
+            cells.add_total(*cell, values.iter().fold(0, |total, (_, value)| total.wrapping_add(*value)));
+            since_pause += values.len();
+            if let Some(fold) = &mut fold {
+                values.sort_unstable_by_key(|(node, _)| *node);
+                let by_name_id = fold.compute_sums(&values);
+                cells.add_functions(*cell, &by_name_id, symbols, functions);
+                since_pause += by_name_id.function_name_ids().len();
+            }
+            cells.check_size()?;
+            charge.resize_to_bytes(cells.memory_bytes()).await;
+            if since_pause >= LOOP_ITERATIONS_BETWEEN_YIELDS {
+                yield_to_other_tasks().await;
+                since_pause = 0;
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Computes per-function values from each partition's summed call trees, which can be cached between queries. This works only if the query
@@ -128,9 +180,7 @@ async fn from_partition_sums(
 struct SliceReader<'a> {
     source: &'a dyn ProfileSource,
     partition: &'a SelectedPartition,
-    symbols: &'a dyn SymbolSource,
-    site: CallSite,
-    leaves: LeafMap,
+    stack_count: u32,
     filter: &'a SeriesFilter<'a>,
     rows: &'a RowFilter,
     grid: TimeGrid,
@@ -142,8 +192,7 @@ impl SliceReader<'_> {
     /// Reads the samples of a few consecutive time buckets, and adds them up by stack. The result has one entry per element of
     /// `slice.cells`, in the same order. Each of these elements is one time bucket of one group of series.
     async fn sum(&self, slice: &Slice, stats: &mut QueryStats) -> Result<Vec<StackSums>, ProfileSourceError> {
-        let stacks = self.symbols.stack_count();
-        let mut sums: Vec<StackSums> = slice.cells.iter().map(|_| StackSums::new(stacks)).collect();
+        let mut sums: Vec<StackSums> = slice.cells.iter().map(|_| StackSums::new(self.stack_count)).collect();
         let mut in_range = true;
         let wanted = |series: &&u32| self.groups.get(**series).is_some_and(|group| slice.has_group(group));
         let series: Vec<u32> = self.partition.series.iter().filter(wanted).copied().collect();

@@ -23,7 +23,7 @@ use crate::leaves::LeafMap;
 use crate::sample_filter::RowFilter;
 use crate::select::{SelectedPartition, SeriesFilter, reads_rollups, select_series};
 use crate::shown_functions::{ShownRows, as_hiding_filter, list_hidden_functions};
-use crate::stack_filter::{filtered_tree, join_addresses, shared_trie};
+use crate::stack_filter::{filtered_tree, join_addresses, must_join_addresses, shared_trie};
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{CacheableQueryResult, Keyed, ProfileSource, ProfileSourceError, QueryContext};
 
@@ -164,16 +164,16 @@ impl<'a> PartitionSumReader<'a> {
     ) -> Result<(Arc<PartitionSum>, bool), ProfileSourceError> {
         let cache = &self.context.cache;
         let tree = filtered_tree(self.source, partition, filter, true, self.context).await?;
-        let joined = if filter.joins_addresses { join_addresses(&*tree, self.context).await } else { None };
-        let lacks_addresses = tree.is_known_to_lack_addresses() || (filter.joins_addresses && joined.is_none());
-        let key = key.map(|key| PartitionSumKey { joins_addresses: joined.is_some(), ..key });
+        let joins_addresses = must_join_addresses(&*tree, filter);
+        let lacks_addresses = tree.is_known_to_lack_addresses() || (filter.joins_addresses && !joins_addresses);
+        let key = key.map(|key| PartitionSumKey { joins_addresses, ..key });
         let kept = key.as_ref().filter(|_| lacks_addresses).and_then(|key| cache.get::<PartitionSum>(key));
         cache.record_sum_lookup(kept.is_some());
         if let Some(sum) = kept {
             sum.lacks_addresses.store(true, Ordering::Relaxed);
             return Ok((sum, true));
         }
-        let sum = self.compute(filter, partition, joined.unwrap_or(tree)).await?;
+        let sum = self.compute(filter, partition, tree, joins_addresses).await?;
         let sum = Arc::new(PartitionSum { lacks_addresses: lacks_addresses.into(), ..sum });
         let is_kept = key.is_some_and(|key| cache.try_insert(&key, &sum));
         Ok((sum, is_kept))
@@ -226,29 +226,38 @@ impl<'a> PartitionSumReader<'a> {
         &self,
         filter: &SampleFilter,
         partition: &SelectedPartition,
-        symbols: Arc<dyn SymbolSource>,
+        mut symbols: Arc<dyn SymbolSource>,
+        joins_addresses: bool,
     ) -> Result<PartitionSum, ProfileSourceError> {
         let Self { source, context, ref series_filter, .. } = *self;
         let mut sum = PartitionSum::default();
-        let site = resolve_site(&*symbols, filter);
-        if site.rejects_all() {
+        // A background query reads few of the stacks, so it joins the addresses only of those.
+        let joins_later = joins_addresses && context.cache.is_background();
+        if joins_addresses && !joins_later {
+            symbols = join_addresses(&*symbols, None, context).await;
+        }
+        if !joins_later && resolve_site(&*symbols, filter).rejects_all() {
             return Ok(sum);
         }
         let sums = StackSums::with_partial_sums(symbols.stack_count());
         let sums = sum_stacks(source, partition, series_filter, filter, sums, true, &mut sum.stats).await?;
         let mut values = sums.into_parts();
-        // Building the tree of call paths (the call trie) is expensive, and an ingester keeps receiving new stacks. So reuse the tree of
-        // an earlier query, and put the stacks that it lacks into a second, small tree.
         if values.is_empty() {
             return Ok(sum);
         }
+        if joins_later {
+            let stacks = Vec::from_iter(values.iter().map(|(stack, _)| *stack));
+            symbols = join_addresses(&*symbols, Some(&stacks), context).await;
+        }
+        // Building the tree of call paths (the call trie) is expensive, and an ingester keeps receiving new stacks. So reuse the tree of
+        // an earlier query, and put the stacks that it lacks into a second, small tree.
         let mut newer = Vec::new();
         if let Some(shared) = shared_trie(&*symbols, &mut values, &mut newer, &context.cache) {
             let site = resolve_site(&*shared, filter);
             sum.trees.push(build_tree(&*shared, &site, filter, std::mem::replace(&mut values, newer)));
         }
         if !values.is_empty() {
-            sum.trees.push(build_tree(&*symbols, &site, filter, values));
+            sum.trees.push(build_tree(&*symbols, &resolve_site(&*symbols, filter), filter, values));
         }
         Ok(sum)
     }

@@ -88,6 +88,7 @@ pub struct SharedQueryResultCache(Arc<Mutex<Cache<Slot, dyn CacheableQueryResult
 pub struct QueryCacheHandle {
     access: Option<Access>,
     counts: Arc<SumCounts>,
+    is_background: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -129,7 +130,7 @@ impl SharedQueryResultCache {
             cache.moment()
         });
         let access = Access { cache: self.clone(), tenant: tenant.clone(), began };
-        QueryCacheHandle { access: Some(access), counts: Arc::default() }
+        QueryCacheHandle { access: Some(access), counts: Arc::default(), is_background: false }
     }
 
     /// Drops all entries of a tenant.
@@ -153,6 +154,20 @@ impl SharedQueryResultCache {
 }
 
 impl QueryCacheHandle {
+    /// Says whether the query is a background query. No later query has its range, so it stores none of its results.
+    #[must_use]
+    pub fn in_background(self, is_background: bool) -> Self {
+        Self { is_background, ..self }
+    }
+
+    pub(crate) fn is_background(&self) -> bool {
+        self.is_background
+    }
+
+    fn find_access_for_results(&self) -> Option<&Access> {
+        self.access.as_ref().filter(|_| !self.is_background)
+    }
+
     /// Returns the cached value for `key`, and counts that as a use.
     pub fn get<T: Keyed>(&self, key: &T::Key) -> Option<Arc<T>> {
         let access = self.access.as_ref()?;
@@ -163,18 +178,28 @@ impl QueryCacheHandle {
 
     /// Stores an intermediate result in place of any earlier one. Returns false if the cache has no room for it.
     pub fn try_insert<T: Keyed>(&self, key: &T::Key, value: &Arc<T>) -> bool {
-        self.access.as_ref().is_some_and(|access| access.insert(key, value, Evicts::UnusedSince(access.began), 0))
+        self.find_access_for_results().is_some_and(|it| it.insert(key, value, Evicts::UnusedSince(it.began), 0))
+    }
+
+    /// Like [`Self::try_insert`], for a value that the same query will need for its next minute too. A background query stores it only
+    /// where there is free room.
+    pub fn try_insert_for_next_minute<T: Keyed>(&self, key: &T::Key, value: &Arc<T>) -> bool {
+        match self.is_background {
+            true => self.access.as_ref().is_some_and(|access| access.insert(key, value, Evicts::Nothing, 0)),
+            false => self.try_insert(key, value),
+        }
     }
 
     /// Stores a final result: one that was computed from many blocks, and makes their intermediate results unnecessary. It may even evict
     /// those of its own query. Returns false if the cache has no room for it.
     pub fn try_insert_long_lived<T: Keyed>(&self, key: &T::Key, value: &Arc<T>) -> bool {
-        self.access.as_ref().is_some_and(|access| access.insert(key, value, Evicts::Anything, FINAL_RESULT_REPRIEVES))
+        self.find_access_for_results()
+            .is_some_and(|access| access.insert(key, value, Evicts::Anything, FINAL_RESULT_REPRIEVES))
     }
 
     /// Whether a value of this size is small enough to be cached at all.
     pub(crate) fn can_hold(&self, bytes: usize) -> bool {
-        self.access.as_ref().is_some_and(|access| access.can_hold(bytes))
+        self.find_access_for_results().is_some_and(|access| access.can_hold(bytes))
     }
 
     /// Returns how often this query found the sum of a partition in the cache, and how often it did not.

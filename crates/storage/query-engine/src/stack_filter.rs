@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use flamelake_model::query::SampleFilter;
-use flamelake_model::stack_filter::StackFilter;
+use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_model::top_k::CallTrie;
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use flamelake_runtime::yield_to_other_tasks;
@@ -17,7 +17,9 @@ use flamelake_symbols::{
 
 use crate::cache_keys::{StackFilterKey, TrieKey};
 use crate::select::SelectedPartition;
-use crate::{CacheableQueryResult, Keyed, ProfileSource, ProfileSourceError, QueryCacheHandle, QueryContext};
+use crate::{
+    CacheableQueryResult, Keyed, PartitionContentId, ProfileSource, ProfileSourceError, QueryCacheHandle, QueryContext,
+};
 
 /// Estimated memory of a tree of call paths, in bytes per node. It includes the function names and the table that maps stacks to nodes.
 const NODE_BYTES: usize = 12;
@@ -50,18 +52,43 @@ pub(crate) async fn function_tree(
 ) -> Result<Arc<dyn SymbolSource>, ProfileSourceError> {
     let needs_names = needs_names || !filter.call_site.is_empty();
     let tree = filtered_tree(source, partition, filter, needs_names, context).await?;
-    let joined = if filter.joins_addresses && needs_names { join_addresses(&*tree, context).await } else { None };
-    Ok(joined.unwrap_or(tree))
+    Ok(if needs_names && must_join_addresses(&*tree, filter) {
+        join_addresses(&*tree, None, context).await
+    } else {
+        tree
+    })
 }
 
-/// Returns a copy of a function tree in which neighbouring addresses are one frame, or `None` if the tree has no addresses.
-pub(crate) async fn join_addresses(tree: &dyn SymbolSource, context: &QueryContext) -> Option<Arc<dyn SymbolSource>> {
-    if !FilteredCallTree::has_addresses(tree) {
-        return None;
-    }
+pub(crate) fn must_join_addresses(tree: &dyn SymbolSource, filter: &SampleFilter) -> bool {
+    filter.joins_addresses && FilteredCallTree::has_addresses(tree)
+}
+
+/// Returns a copy of a function tree in which neighbouring addresses are one frame. With `stacks`, it has only these.
+pub(crate) async fn join_addresses(
+    tree: &dyn SymbolSource,
+    stacks: Option<&[u32]>,
+    context: &QueryContext,
+) -> Arc<dyn SymbolSource> {
     let nodes = tree.function_node_count() as usize;
     let _charge = context.memory.reserve(nodes * StackFilterLocationMatcher::SCRATCH_BYTES_PER_STACK).await;
-    Some(Arc::new(FilteredCallTree::with_joined_addresses(tree)))
+    Arc::new(FilteredCallTree::with_joined_addresses(tree, stacks))
+}
+
+/// Turns a tree of [`filtered_tree`] into one that has a call trie and joined addresses for the `stacks`. A background query caches no
+/// trie, so it pays only for the stacks that it has read.
+pub(crate) async fn narrow_tree(
+    tree: &Arc<dyn SymbolSource>,
+    stacks: &[u32],
+    filter: &SampleFilter,
+    context: &QueryContext,
+) -> Arc<dyn SymbolSource> {
+    if must_join_addresses(&**tree, filter) {
+        return join_addresses(&**tree, Some(stacks), context).await;
+    }
+    match tree.trie() {
+        Some(_) => Arc::clone(tree),
+        None => Arc::new(FilteredCallTree::unfiltered(&**tree, stacks.iter().copied())),
+    }
 }
 
 /// Like [`function_tree`], but never joins addresses.
@@ -92,8 +119,14 @@ pub(crate) async fn filtered_tree(
         Some(_) => FilteredCallTree::new(&matcher),
         None => FilteredCallTree::for_totals_only(&matcher),
     });
-    if let Some(key) = &key {
-        cache.try_insert(key, &tree);
+    // The check for incidents tells own code from libraries, and lines from each other, only when it has found something.
+    let is_routine = matches!(partition.rows_id, Some(PartitionContentId::Head(_)))
+        && !stacks.depends_on_code_origin()
+        && stacks.granularity == FrameGranularity::Function;
+    match &key {
+        Some(key) if is_routine => _ = cache.try_insert_for_next_minute(key, &tree),
+        Some(key) => _ = cache.try_insert(key, &tree),
+        None => {}
     }
     Ok(tree)
 }

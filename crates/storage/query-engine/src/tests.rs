@@ -22,7 +22,7 @@ use futures::executor::block_on;
 use proptest::prelude::*;
 
 use self::double::{MemorySource, TestProfile, TestSample};
-use crate::{PartialAnswerMerger, execute_query};
+use crate::{PartialAnswerMerger, QueryCacheHandle, QueryContext, execute_query, execute_query_in_context};
 
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 const HEAP: &str = "memory:inuse_space:bytes:space:bytes";
@@ -54,8 +54,17 @@ fn untyped(selector: &str, start: i64, end: i64) -> Selection {
     Selection { profile_type: None, ..selection(selector, start, end) }
 }
 
+/// Also runs a query of functions as a background query, which builds its trees in another way and must get the same result.
 fn ask(profiles: &[TestProfile], query: &Query) -> PartialAnswer {
-    block_on(execute_query(&MemorySource::new(profiles), query)).unwrap()
+    let source = MemorySource::new(profiles);
+    let answer = block_on(execute_query(&source, query)).unwrap();
+    if let PartialResult::FunctionSeries(series) = &answer.result {
+        let context =
+            QueryContext { cache: QueryCacheHandle::default().in_background(true), ..QueryContext::default() };
+        let other = block_on(execute_query_in_context(&source, query, &context)).unwrap().result;
+        assert!(matches!(&other, PartialResult::FunctionSeries(other) if other == series), "{other:?}");
+    }
+    answer
 }
 
 /// Renders a tree result as sorted folded stacks, each with its self value.

@@ -14,6 +14,7 @@ use flamelake_model::query::{
 };
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
+use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
@@ -160,6 +161,37 @@ async fn rollups_change_no_bucket() {
             assert_eq!(with, without, "step of {step_minutes} minutes");
             assert!(with.count_points() > 0 && few <= many);
             assert!(step_minutes < 60 || few * 3 < many, "{few} of {many} samples at {step_minutes} minutes");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_background_query_joins_addresses_alike_and_caches_nothing() {
+    let frame = ProfileFrameBuilder::cpu("shop")
+        .add_sample("main;shop!0x10;shop!0x20;work", &[1])
+        .add_sample("main;shop!0x30", &[2])
+        .add_sample("other;libc!0x10", &[4])
+        .build();
+    let block = reader(fill_partition(&frame, &mut seeded_rng("background")), false).await;
+    // Only some of the block's stacks have a value in the result.
+    let stacks = Some(Arc::new(StackFilter::parse("main").unwrap()));
+    for stacks in [None, stacks] {
+        let series = question(
+            START_MS,
+            300,
+            MINUTE_MS,
+            SampleFilter { joins_addresses: true, stacks, ..SampleFilter::default() },
+        );
+        let table = kind::Table { functions: FunctionSelector::All, is_by_service: false };
+        for query in [Query::new(series.selection.clone(), table).with_filter(series.filter.clone()), series] {
+            let cache = SharedQueryResultCache::new(64 << 20);
+            let handle = cache.begin_query(&TenantId::anonymous(), Duration::ZERO).in_background(true);
+            let context = QueryContext { cache: handle, ..QueryContext::default() };
+            let answer = execute_query_in_context(&block, &query, &context).await.unwrap();
+            let expected = execute_query(&block, &query).await.unwrap();
+            assert!(expected.stats.samples > 0);
+            assert_eq!(format!("{:?}", answer.result), format!("{:?}", expected.result));
+            assert_eq!(cache.memory_bytes(), 0);
         }
     }
 }

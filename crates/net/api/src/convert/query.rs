@@ -181,6 +181,7 @@ impl From<&IngesterQuery> for ingester::v1::QueryRequest {
             watermarks: request.watermarks.iter().map(mark).collect(),
             offered_blocks: request.offered_blocks.iter().map(block).collect(),
             query: Some((&request.query).into()),
+            is_background: request.is_background,
         }
     }
 }
@@ -197,6 +198,7 @@ impl TryFrom<ingester::v1::QueryRequest> for IngesterQuery {
             watermarks: request.watermarks.into_iter().map(mark).collect(),
             offered_blocks: request.offered_blocks.into_iter().map(block).collect(),
             query: request.query.ok_or_else(|| missing("query"))?.try_into()?,
+            is_background: request.is_background,
             memory: QueryMemoryAccount::default(),
         })
     }
@@ -209,6 +211,7 @@ impl From<&StoreGatewayQuery> for storegateway::v1::QueryRequest {
             blocks: request.blocks.clone(),
             query: Some((&request.query).into()),
             exclude_missing: request.exclude_missing,
+            is_background: request.is_background,
         }
     }
 }
@@ -223,6 +226,7 @@ impl TryFrom<storegateway::v1::QueryRequest> for StoreGatewayQuery {
             query: request.query.ok_or_else(|| missing("query"))?.try_into()?,
             memory: QueryMemoryAccount::default(),
             exclude_missing: request.exclude_missing,
+            is_background: request.is_background,
         })
     }
 }

@@ -84,6 +84,8 @@ pub struct IngesterQuery {
     pub offered_blocks: Vec<FlushedBlock>,
     /// What to compute from the rows.
     pub query: Query,
+    /// Whether it is a part of a [background request](super::RequestOrigin::Background).
+    pub is_background: bool,
     /// The memory of the attempt that this query is a part of. It stays within the process: for a query from another one, the role that
     /// answers starts an attempt of its own.
     pub memory: QueryMemoryAccount,

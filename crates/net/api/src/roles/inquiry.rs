@@ -15,6 +15,8 @@ pub enum ClusterBroadcastTopic {
     Pushes = 2,
     /// Requests for the total size of each tenant's stored blocks. Sent to compactors.
     StoredBytes = 3,
+    /// Requests for how far the checks for findings have got. Sent to queriers.
+    Checks = 4,
 }
 
 /// One cluster member's response to a broadcast request.

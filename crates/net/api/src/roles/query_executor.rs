@@ -19,8 +19,11 @@ pub type RequestWork<'a> = Pin<Box<dyn Future<Output = Result<(), StatusError>> 
 pub enum RequestOrigin {
     /// A client. The request counts towards the usage of its tenants.
     Client,
-    /// The server itself, for findings or recording rules.
+    /// The server itself, for recording rules or for a check that a client waits for.
     Server,
+    /// The periodic checks for findings (docs/design/queries.md#background-requests). Their results are not cached, and what they know of
+    /// the bucket may be minutes old.
+    Background,
 }
 
 /// What one query may use.

@@ -175,6 +175,7 @@ fn queries_survive() {
                 log: "one/e".to_owned(),
             }],
             query,
+            is_background: false,
             memory: QueryMemoryAccount::default(),
         };
         let bytes = ingester::v1::QueryRequest::from(&request).encode_to_vec();

@@ -104,6 +104,7 @@ async fn more_partitions_than_a_block_can_number() {
         watermarks: Vec::new(),
         offered_blocks: Vec::new(),
         query: Query::new(Selection { profile_type: None, selector: Selector::all(), range }, kind::LabelNames),
+        is_background: false,
         memory: QueryMemoryAccount::default(),
     };
     let snapshot = tenant.snapshot(&request).unwrap();

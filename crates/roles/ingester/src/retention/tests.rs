@@ -42,6 +42,7 @@ impl World {
             watermarks: watermarks.collect(),
             offered_blocks: blocks.collect(),
             query: Query::new(selection, kind::CallTree::default()),
+            is_background: false,
             memory: QueryMemoryAccount::default(),
         }
     }

@@ -119,6 +119,7 @@ impl World {
             watermarks,
             offered_blocks: offered.map(|id| FlushedBlock { id: id.to_string(), log: String::new() }).collect(),
             query: query.clone(),
+            is_background: false,
             memory: QueryMemoryAccount::default(),
         };
         let PartialAnswer { result, stats } = self.ingester().query(request).await.unwrap();

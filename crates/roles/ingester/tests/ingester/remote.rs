@@ -82,6 +82,7 @@ fn query_request() -> IngesterQuery {
             log: "one/e".to_owned(),
         }],
         query,
+        is_background: false,
         memory: QueryMemoryAccount::default(),
     }
 }

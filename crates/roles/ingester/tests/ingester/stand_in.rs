@@ -92,6 +92,7 @@ impl Process {
             watermarks,
             offered_blocks: Vec::new(),
             query,
+            is_background: false,
             memory: QueryMemoryAccount::default(),
         }
     }

@@ -139,6 +139,7 @@ async fn ask(own: Behaviour, is_there: bool, stand_ins: &[Behaviour]) -> (String
         watermarks: Vec::new(),
         offered_blocks: Vec::new(),
         query,
+        is_background: false,
         memory: QueryMemoryAccount::default(),
     };
     let answer = match failover.query(&member, &request).await {

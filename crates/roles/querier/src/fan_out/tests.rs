@@ -52,6 +52,11 @@ impl Catalog for CachedCatalog {
     fn cached_state(&self, _tenant: &TenantId) -> Option<Arc<CatalogState>> {
         Some(Arc::clone(&self.known))
     }
+
+    /// The cached state is half a minute old.
+    fn recent_state(&self, _tenant: &TenantId, age_max: Duration) -> Option<Arc<CatalogState>> {
+        (Duration::from_secs(30) < age_max).then(|| Arc::clone(&self.known))
+    }
 }
 
 /// A state with one block, named after its version, and one watermark.
@@ -169,6 +174,7 @@ async fn ask_on(
     query: &Query,
 ) -> Result<Vec<String>, StatusError> {
     let fan_out = FanOut {
+        seen_ring: Arc::default(),
         catalog: Arc::new(catalog),
         ingesters: Arc::new(StandaloneIngester(ClusterMemberClient {
             name: "one".to_owned(),
@@ -370,6 +376,7 @@ impl QueryIngesterLocator for AdvancingRing {
 async fn ask_ring(known: u64, noted: u64, side: &Arc<FakeSource>) -> Result<usize, StatusError> {
     let ring = AdvancingRing { known: AtomicUsize::new(known as usize), noted, side: Arc::clone(side) };
     let fan_out = FanOut {
+        seen_ring: Arc::default(),
         catalog: Arc::new(AdvancingCatalog { given: AtomicUsize::new(0), last: u64::MAX }),
         ingesters: Arc::new(ring),
         gateways: FakeSource::steady("block"),
@@ -388,6 +395,37 @@ async fn an_answer_from_a_newer_ring_is_asked_for_again() {
     assert_eq!(ask_ring(7, 7, &FakeSource::steady("head")).await.unwrap(), 1);
     assert_eq!(ask_ring(9, 7, &FakeSource::steady("head")).await.unwrap(), 1);
     assert_eq!(ask_ring(7, 9, &FakeSource::steady("head")).await.unwrap(), 2);
+}
+
+#[tokio::test]
+async fn a_background_request_trusts_a_cached_catalog_until_the_ring_changes_or_an_ingester_objects() {
+    let clock = flamelake_testkit::FakeClock::at_unix_nanos(0);
+    let head = FakeSource::new("head", 0, ErrorCode::FailedPrecondition);
+    let ring = Arc::new(AdvancingRing { known: AtomicUsize::new(7), noted: 0, side: Arc::clone(&head) });
+    let fan_out = FanOut {
+        catalog: Arc::new(CachedCatalog { known: Arc::new(state(1)), newest: Arc::new(state(2)) }),
+        ingesters: Arc::clone(&ring) as Arc<dyn QueryIngesterLocator>,
+        gateways: FakeSource::steady("block"),
+        partial: false,
+        clock: clock.to_shared_clock(),
+        failover_timeout: Duration::from_secs(60),
+        seen_ring: Arc::default(),
+        metrics: Metrics::register(&Registry::new()),
+    };
+    let ask_for_version = async |is_background: bool| {
+        let request = RequestState { is_background, ..RequestState::default() };
+        fan_out.query(&request, &everything(), &CorrectionsByTenant::new(), &allow("t")).await.unwrap();
+        clock.advance(Duration::from_secs(60));
+        head.asked().pop().unwrap().split(' ').nth(1).unwrap().to_owned()
+    };
+    assert_eq!(
+        [ask_for_version(true).await, ask_for_version(true).await, ask_for_version(false).await],
+        ["v2", "v1", "v2"]
+    );
+    head.failures.store(1, Ordering::Relaxed);
+    assert_eq!(ask_for_version(true).await, "v2");
+    ring.known.store(8, Ordering::Relaxed);
+    assert_eq!([ask_for_version(true).await, ask_for_version(true).await], ["v2", "v1"]);
 }
 
 /// An ingester with one profile that is not in any block.
@@ -410,6 +448,7 @@ impl IngesterQueryApi for Head {
 async fn the_catalog_knows_how_old_blocks_are() {
     let gateways = FakeSource::steady("block");
     let fan_out = FanOut {
+        seen_ring: Arc::default(),
         catalog: Arc::new(AdvancingCatalog { given: AtomicUsize::new(0), last: 1 }),
         ingesters: Arc::new(StandaloneIngester(ClusterMemberClient {
             name: "one".to_owned(),
@@ -482,6 +521,7 @@ async fn bounds_hold_for_the_whole_wherever_its_rows_are() {
     let ask = async |recent: std::ops::Range<usize>, committed| {
         let ingester: Arc<dyn IngesterQueryApi> = Arc::new(Services(recent));
         let fan_out = FanOut {
+            seen_ring: Arc::default(),
             catalog: Arc::new(AdvancingCatalog { given: AtomicUsize::new(0), last: 1 }),
             ingesters: Arc::new(StandaloneIngester(ClusterMemberClient { name: "one".to_owned(), api: ingester })),
             gateways: Arc::new(Services(committed)),

@@ -90,6 +90,7 @@ impl World {
             blocks: blocks.iter().map(u32::to_string).collect(),
             query: Query::new(Selection { profile_type: None, selector: Selector::all(), range }, kind::LabelNames),
             exclude_missing: false,
+            is_background: false,
             memory: QueryMemoryAccount::default(),
         };
         let started = self.gateways.clock.monotonic();

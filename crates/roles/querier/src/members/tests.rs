@@ -116,6 +116,7 @@ async fn ask_ingesters(members: Arc<Members>) -> Result<(String, u64), StatusErr
         watermarks: Vec::new(),
         offered_blocks: Vec::new(),
         query: query(),
+        is_background: false,
         memory: QueryMemoryAccount::default(),
     };
     AllIngesters { members: members.ingesters(), marking: BTreeSet::new(), partial: false, failover: None }
@@ -131,6 +132,7 @@ async fn ask_gateways(members: Arc<dyn StoreGatewayLocator>, blocks: &[&str]) ->
         blocks,
         query: query(),
         exclude_missing: false,
+        is_background: false,
         memory: QueryMemoryAccount::default(),
     };
     ShardedStoreGatewayClient::new(members, false, SystemClock::shared()).query(request).await.map(found)
@@ -171,6 +173,7 @@ async fn partial_results_name_who_was_not_reached() {
         watermarks: Vec::new(),
         offered_blocks: Vec::new(),
         query: query(),
+        is_background: false,
         memory: QueryMemoryAccount::default(),
     };
     let reached = members([("a", &[]), ("b", &[DOWN, DOWN])]);
@@ -192,6 +195,7 @@ async fn partial_results_name_who_was_not_reached() {
         blocks: vec!["0".to_owned(), "1".to_owned()],
         query: query(),
         exclude_missing: false,
+        is_background: false,
         memory: QueryMemoryAccount::default(),
     };
     let gateways = ShardedStoreGatewayClient::new(members([("a", &[DOWN; 3])]), true, SystemClock::shared());
@@ -227,6 +231,7 @@ async fn ask_marked(marked: MarkedIngesters) -> String {
         watermarks: Vec::new(),
         offered_blocks: Vec::new(),
         query: query(),
+        is_background: false,
         memory: QueryMemoryAccount::default(),
     };
     let members = members([("a", &[]), ("b", &[]), ("old", &[])]).ingesters();
@@ -259,6 +264,7 @@ fn an_ingester_gets_only_its_own_watermarks() {
         watermarks,
         offered_blocks: Vec::new(),
         query: query(),
+        is_background: false,
         memory: QueryMemoryAccount::default(),
     };
     assert_eq!(request_for_ingester("i1", &request).watermarks, [mark("i1/a"), mark("i1/b")]);
@@ -279,6 +285,7 @@ async fn a_request_does_not_ask_an_ingester_twice_for_times_before_its_head() {
             watermarks: Vec::new(),
             offered_blocks: Vec::new(),
             query,
+            is_background: false,
             memory: QueryMemoryAccount::default(),
         };
         ingesters.query(&request, &MarkedIngesters::Unknown, view).await.unwrap().stats.profiles == 1

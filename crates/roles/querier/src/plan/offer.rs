@@ -30,7 +30,7 @@ fn is_same_in_memory(reads: Reads<'_>) -> bool {
 impl Plan {
     /// Builds the request for the offered blocks that no ingester has answered for. Returns `None` if there are no such blocks.
     pub(crate) fn request_declined_blocks(&self, answered: &[String]) -> Option<StoreGatewayQuery> {
-        let IngesterQuery { tenant, offered_blocks, query, memory, .. } = &self.ingesters;
+        let IngesterQuery { tenant, offered_blocks, query, is_background, memory, .. } = &self.ingesters;
         let answered = HashSet::<&String>::from_iter(answered);
         let offered = offered_blocks.iter().map(|block| &block.id);
         let blocks = Vec::from_iter(offered.filter(|id| !answered.contains(id)).cloned());
@@ -39,6 +39,7 @@ impl Plan {
             blocks,
             query: query.clone(),
             exclude_missing: self.exclude_missing,
+            is_background: *is_background,
             memory: memory.clone(),
         })
     }

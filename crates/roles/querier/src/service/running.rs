@@ -69,7 +69,7 @@ impl QuerierRequest for RunningRequest {
     }
 
     async fn load_hourly_sums(&self, start_ms: i64) -> Result<Vec<Arc<dyn HourlySumsBlock>>, StatusError> {
-        let load = |tenant| self.querier.catalog_with_current_sums(&self.state.view, tenant, start_ms);
+        let load = |tenant| self.querier.catalog_with_current_sums(&self.state, tenant, start_ms);
         let catalogs = futures::future::try_join_all(Vec::from_iter(self.state.tenants.iter().map(load))).await?;
         Ok(sums::list_hourly_blocks(catalogs.into_iter().flatten()))
     }

@@ -8,14 +8,14 @@ use flamelake_model::hourly::HourlySumsBlock;
 use flamelake_model::{HOUR_MS, StatusError, TenantId, TimestampNs};
 
 use super::Querier;
-use crate::request_view::RequestView;
+use crate::request::RequestState;
 
 impl Querier {
     /// Returns a catalog that lists all hourly sums from `start_ms` on. It reloads the catalog only if that time is old enough to have such
     /// sums. So queries of recent data need no extra request to the bucket.
     pub(super) async fn catalog_with_current_sums(
         &self,
-        view: &RequestView,
+        request: &RequestState,
         tenant: &TenantId,
         start_ms: i64,
     ) -> Result<Option<Arc<CatalogState>>, StatusError> {
@@ -35,7 +35,10 @@ impl Querier {
             return Ok(known);
         }
         let ring_epoch = self.shared.fan_out.ingesters.all().epoch;
-        view.load(&**catalog, tenant, ring_epoch).await.map(Some)
+        match request.is_background.then(|| self.shared.fan_out.find_recent_catalog(tenant, ring_epoch)).flatten() {
+            Some(recent) => Ok(Some(recent)),
+            None => request.view.load(&**catalog, tenant, ring_epoch).await.map(Some),
+        }
     }
 }
 

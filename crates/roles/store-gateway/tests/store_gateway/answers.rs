@@ -118,6 +118,7 @@ fn request(owner: &str, blocks: &[u64]) -> StoreGatewayQuery {
         blocks,
         query,
         exclude_missing: false,
+        is_background: false,
         memory: QueryMemoryAccount::default(),
     }
 }

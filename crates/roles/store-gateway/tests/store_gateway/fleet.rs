@@ -161,6 +161,7 @@ impl World {
             blocks: self.blocks.iter().map(|block| block.meta().ulid.to_string()).collect(),
             query: v1::PartialQuery::from(query).try_into().unwrap(),
             exclude_missing: false,
+            is_background: false,
             memory: QueryMemoryAccount::default(),
         };
         let mut assembler = QueryAnswerChunkAssembler::new(query, usize::MAX);

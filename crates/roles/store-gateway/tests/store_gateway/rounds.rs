@@ -162,6 +162,7 @@ impl World {
             blocks: self.blocks.clone(),
             query: query.clone(),
             exclude_missing: false,
+            is_background: false,
             memory: QueryMemoryAccount::default(),
         };
         let answer = gateway.query(request).await.unwrap();

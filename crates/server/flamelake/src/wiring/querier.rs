@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use flamelake_admin::{TenantDirectory, list_unflushed_tenants};
 use flamelake_api::roles::StoreGatewayApi;
+use flamelake_api::roles::inquiry::ClusterBroadcastTopic;
 use flamelake_cluster::LocalRingView;
 use flamelake_distributor::read_arrivals;
 use flamelake_findings::{FindingsService, FindingsServiceDeps, MinuteCheck, ShouldCheckTenantFn};
@@ -142,8 +143,9 @@ fn plain_routes(deps: &Deps<'_>, api: &QueryApi, findings: &FindingsService) -> 
 }
 
 fn findings(deps: &Deps<'_>, store: &Store, api: &QueryApi) -> anyhow::Result<FindingsService> {
-    // The querier that evaluates a tenant's recording rules also checks that tenant for findings, such as regressions and leaks.
+    // The querier that evaluates a tenant's recording rules also runs its rounds. All queriers share its check for incidents.
     let owned = OwnedTenants::new(deps, store);
+    let OwnedTenants(ring, directory) = OwnedTenants::new(deps, store);
     let owns: ShouldCheckTenantFn = Arc::new(move |tenant| owned.owns(tenant));
     let members = Arc::clone(&deps.inquiries);
     let distributors = Arc::clone(&deps.inquiries);
@@ -163,10 +165,15 @@ fn findings(deps: &Deps<'_>, store: &Store, api: &QueryApi) -> anyhow::Result<Fi
         catalog: Arc::clone(&store.catalog),
         retention_grace: deps.settings.compactor.retention_grace,
         owns,
+        is_active: Arc::new(move |tenant| directory.is_tenant_active(tenant)),
+        owns_service: Arc::new(move |tenant, service| ring.as_ref().is_none_or(|it| it.is_checker_of(tenant, service))),
+        members: Arc::clone(&deps.inquiries) as _,
         clock: Arc::clone(deps.clock),
         registry: deps.registry.clone(),
     };
-    Ok(FindingsService::new(&deps.settings.findings, findings_deps)?)
+    let findings = FindingsService::new(&deps.settings.findings, findings_deps)?;
+    deps.inquiries.register_topic_handler(ClusterBroadcastTopic::Checks, findings.progress());
+    Ok(findings)
 }
 
 fn recording_rules(deps: &Deps<'_>, store: &Store, api: QueryApi) -> anyhow::Result<Contribution> {

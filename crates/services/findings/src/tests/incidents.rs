@@ -186,12 +186,12 @@ async fn a_failed_check_resolves_nothing_and_a_delete_removes_the_names() {
 }
 
 #[tokio::test]
-async fn a_calm_tenant_is_seldom_written_and_an_idle_one_is_not_searched() {
+async fn a_calm_tenant_is_written_once_and_an_idle_one_is_not_searched() {
     let job = Job::start("", true).await;
     job.run(30, &[]).await;
     let versions = job.world.bucket.list("tenants/shop/findings/").await.unwrap();
-    assert!(versions.iter().any(|entry| entry.key.ends_with("003.json")), "{versions:?}");
-    assert!(!versions.iter().any(|entry| entry.key.ends_with("004.json")), "{versions:?}");
+    assert!(versions.iter().any(|entry| entry.key.ends_with("001.json")), "{versions:?}");
+    assert!(!versions.iter().any(|entry| entry.key.ends_with("002.json")), "{versions:?}");
 
     job.world.querier.claims_profiles.store(false, Ordering::Relaxed);
     job.run_in(&[], 60, &[]).await;

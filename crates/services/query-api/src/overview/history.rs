@@ -11,15 +11,17 @@ use flamelake_detection::incident::watch_list::WatchList;
 use flamelake_detection::watch::TimeSpan;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult};
 use flamelake_model::label_meaning::WellKnownLabelKind;
+use flamelake_model::sender::SenderKind;
 use flamelake_model::stack_filter::FrameGranularity;
-use flamelake_model::{MINUTE_MS, StatusError, label_name};
+use flamelake_model::{Labels, MINUTE_MS, StatusError, label_name};
 use flamelake_readings::reading::TimeSteps;
 use flamelake_readings::topic::ProfileCategory;
 use flamelake_runtime::query_memory::MemoryReservation;
 
-use super::records::{Plan, RecordKey, Records};
+use super::records::{KeptRecord, Plan, RecordKey, Records};
 use super::source::KindProfiles;
 use crate::blocking::run_blocking;
+use crate::coverage::KnownSenders;
 use crate::request::Request;
 use crate::selection::ResolvedSelection;
 
@@ -83,22 +85,28 @@ impl KindProfiles<'_> {
         let plan = moment.records.plan(&key, span);
         let known = moment.records.take(&key);
         let newer = match plan {
+            Plan::Nothing if known.is_none() => return Ok(None),
             Plan::Nothing => None,
-            Plan::Whole(read) | Plan::Newest { read, .. } => self.read_record(read).await?,
+            Plan::Whole(read) => self.read_record(moment, read, None).await?,
+            // A read of all minutes takes nothing for granted.
+            Plan::Newest { read, from_ms } => {
+                let senders = known.as_ref().filter(|_| from_ms > span.from_ms).map(|it| Arc::clone(&it.senders));
+                self.read_record(moment, read, senders).await?
+            }
         };
         let update = move || {
-            let record = match plan {
+            let kept = match plan {
                 Plan::Nothing => known,
                 Plan::Whole(_) => newer,
-                Plan::Newest { from_ms, .. } => known.zip(newer).map(|(mut record, newer)| {
-                    record.advance(span, from_ms, newer);
-                    record
+                Plan::Newest { from_ms, .. } => known.zip(newer).map(|(mut kept, newer)| {
+                    kept.record.advance(span, from_ms, newer.record);
+                    KeptRecord { senders: newer.senders, ..kept }
                 }),
             };
-            (record.as_ref().map(|record| record.to_grid(span)), record)
+            (kept.as_ref().map(|kept| kept.record.to_grid(span)), kept)
         };
-        let (grid, record) = run_blocking(update).await?;
-        moment.records.put(key, record);
+        let (grid, kept) = run_blocking(update).await?;
+        moment.records.put(key, kept);
         Ok(grid)
     }
 
@@ -107,15 +115,37 @@ impl KindProfiles<'_> {
         RecordKey { profiles, age_ms: choose_history(moment.until_ms).until_ms - span.until_ms }
     }
 
-    async fn read_record(&self, span: TimeSpan) -> Result<Option<Record>, StatusError> {
+    async fn read_record(
+        &self,
+        moment: Moment<'_>,
+        span: TimeSpan,
+        senders: Option<Arc<KnownSenders>>,
+    ) -> Result<Option<KeptRecord>, StatusError> {
+        let had_machines = senders.as_ref().is_some_and(|senders| senders.has_machines);
+        let request = Request { senders, ..self.request.clone() };
         let labels = self.find_pod_labels();
         let names = labels.list_names();
         let names = Vec::from_iter(names.iter().map(String::as_str));
-        let (totals, _charges) = Box::pin(self.during(span).read_series(&names, MINUTE_MS)).await?;
+        let (totals, _charges) =
+            Box::pin(self.during(span).in_attempt(&request).read_series(&names, MINUTE_MS)).await?;
+        let processes = totals.readings.profiled_processes();
+        if request.senders.is_some() && processes.iter().any(|process| self.has_unknown_label(&process.labels)) {
+            moment.records.note_new_label();
+        }
+        let senders = Arc::new(KnownSenders {
+            sample_labels: totals.readings.per_sample_label_names().clone(),
+            has_machines: had_machines || processes.iter().any(|process| process.sender == SenderKind::Machine),
+        });
         let category =
             if self.is_cpu_time { ProfileCategory::Cpu } else { ProfileCategory::from_profile_types(&self.kind) };
         let measure = Measure { kind: self.kind.name.clone(), title: self.title(), category, unit: String::new() };
-        run_blocking(move || Record::new(span, measure, &labels, &totals)).await
+        let record = run_blocking(move || Record::new(span, measure, &labels, &totals)).await?;
+        Ok(record.map(|record| KeptRecord { record, senders }))
+    }
+
+    /// Lists of label names leave out some of the server's own labels, so these do not count.
+    fn has_unknown_label(&self, labels: &Labels) -> bool {
+        labels.iter().any(|label| !label.name.starts_with("__") && !self.label_names.contains(&*label.name))
     }
 
     /// Chooses the functions to watch, by their costs in the last `minutes` of a grid.
@@ -145,7 +175,7 @@ impl KindProfiles<'_> {
             return Ok(grid);
         }
         let key = self.to_record_key(moment, grid.span);
-        let Some(mut record) = moment.records.take(&key) else { return Ok(grid) };
+        let Some(KeptRecord { mut record, senders }) = moment.records.take(&key) else { return Ok(grid) };
         let mut reads = Vec::new();
         for missing in record.list_missing(functions) {
             reads.push((Box::pin(self.during(missing.0).read_functions(&missing.1)).await?, missing));
@@ -159,7 +189,7 @@ impl KindProfiles<'_> {
             (grid, record)
         };
         let (grid, record) = run_blocking(update).await?;
-        moment.records.put(key, Some(record));
+        moment.records.put(key, Some(KeptRecord { record, senders }));
         Ok(grid)
     }
 

@@ -1,8 +1,8 @@
 //! Offers the detector of the overviews to the background check in `flamelake_findings`, which decides what is judged and when.
-//!
-//! An incident must be found within minutes, so these queries do not wait for the querier to become idle.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::sync::Arc;
 
 use flamelake_api::roles::QueryPriority;
 use flamelake_detection::finding::{Finding, FindingsOverview};
@@ -20,24 +20,32 @@ use flamelake_runtime::boxed;
 use super::detection::Look;
 use super::history::{Moment, choose_history};
 use super::incident::write_finding;
-use super::records::Records;
+use super::records::{Reading, Records};
 use super::source::{KindProfiles, KnownKind};
 use crate::QueryApi;
+use crate::joint::{JointQueries, Seat};
 use crate::request::Request;
 
 /// One minute of one tenant.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub struct TenantMinute<'a> {
-    /// Runs the queries.
-    pub api: &'a QueryApi,
-    /// Whose profiles are read.
-    pub tenant: &'a TenantId,
-    /// The end of the minute.
-    pub until_ms: i64,
+    api: &'a QueryApi,
+    tenant: &'a TenantId,
+    until_ms: i64,
+    /// All services read up to this time, so that their queries can be joined.
+    now_ms: i64,
+    queries: Arc<JointQueries>,
+}
+
+/// One minute of a service that is judged together with others. Their queries wait for those of this one until it is dropped.
+#[derive(Debug)]
+pub struct ServiceMinute<'a> {
+    minute: &'a TenantMinute<'a>,
+    seat: Arc<Seat>,
 }
 
 /// Judges one service minute by minute, and keeps what it has read.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct ServiceDetector {
     service: String,
     kinds: Vec<KnownKind>,
@@ -66,11 +74,27 @@ pub struct IncidentVerdict {
     pub recovery: RecoveryTest,
 }
 
-impl TenantMinute<'_> {
+impl<'a> TenantMinute<'a> {
+    /// Begins the minute that ends at `until_ms`.
+    pub fn new(api: &'a QueryApi, tenant: &'a TenantId, until_ms: i64) -> Self {
+        Self { api, tenant, until_ms, now_ms: api.now().0.0, queries: JointQueries::new(api, tenant) }
+    }
+
+    /// Adds a service to the next batch.
+    pub fn add_service(&'a self) -> ServiceMinute<'a> {
+        ServiceMinute { minute: self, seat: self.queries.add_seat() }
+    }
+
+    /// Runs the queries of the services that were added, until all of them are dropped.
+    #[boxed]
+    pub async fn serve_batch(&self) {
+        self.queries.serve().await;
+    }
+
     /// Lists the services that have sent profiles since `from_ms`, each with its profile types.
     #[boxed]
     pub async fn list_services(&self, from_ms: i64) -> Result<BTreeMap<String, BTreeSet<String>>, StatusError> {
-        let request = &self.api.begin_own_request(self.tenant);
+        let request = &self.api.begin_background_request(self.tenant);
         let names = [label_name::SERVICE_NAME, label_name::PROFILE_TYPE].map(str::to_owned).to_vec();
         let query = Query::new(self.select(request, Selector::all(), from_ms), kind::LabelSets { names });
         let read = self.api.execute::<BTreeSet<Labels>>(request, query);
@@ -82,26 +106,34 @@ impl TenantMinute<'_> {
         Ok(services)
     }
 
-    fn select(self, request: &Request, selector: Selector, from_ms: i64) -> Selection {
+    fn select(&self, request: &Request, selector: Selector, from_ms: i64) -> Selection {
         let all = Selection { profile_type: None, selector, range: TimeRange::since(TimestampMs(from_ms)) };
-        self.api.move_range(request, &all, from_ms, self.api.now().0.0)
+        self.api.move_range(request, &all, from_ms, self.now_ms)
     }
 
-    fn select_service(self, request: &Request, service: &str) -> Selection {
+    fn select_service(&self, request: &Request, service: &str) -> Selection {
         let selector = Selector::all().with_equal(label_name::SERVICE_NAME, service);
         self.select(request, selector, choose_history(self.until_ms).from_ms)
+    }
+}
+
+impl ServiceMinute<'_> {
+    fn begin_request(&self) -> Request {
+        let TenantMinute { api, tenant, .. } = self.minute;
+        Request { seat: Some(Arc::clone(&self.seat)), ..api.begin_background_request(tenant) }
     }
 }
 
 impl ServiceDetector {
     /// Creates a detector that has read nothing yet.
     pub fn new(service: &str) -> Self {
-        Self { service: service.to_owned(), ..Self::default() }
+        let seed = BuildHasherDefault::<DefaultHasher>::default().hash_one(service) as u32;
+        Self { service: service.to_owned(), kinds: Vec::new(), records: Records::with_seed(seed) }
     }
 
-    /// Whether it knows no profiles of its service, so that the next judgement needs a full read.
-    pub fn is_empty(&self) -> bool {
-        self.kinds.is_empty()
+    /// Whether it knows no profiles of its service, or not all of their labels.
+    pub fn needs_full_read(&self) -> bool {
+        self.kinds.is_empty() || self.records.has_new_label()
     }
 
     /// Returns the size of what it has read.
@@ -109,50 +141,44 @@ impl ServiceDetector {
         self.records.memory_bytes()
     }
 
-    /// Judges a minute. Without `is_full_read`, only the newest profiles are read.
+    /// Judges a minute.
     #[boxed]
     pub async fn judge<'a>(
         &'a mut self,
-        minute: TenantMinute<'a>,
+        own: &'a ServiceMinute<'a>,
         known: &'a FindingsOverview,
-        is_full_read: bool,
+        reading: Reading,
     ) -> Result<MinuteVerdicts, StatusError> {
-        let TenantMinute { api, tenant, until_ms } = minute;
-        let request = &api.begin_own_request(tenant);
-        let judge = Box::pin(async {
-            let selection = minute.select_service(request, &self.service);
-            if is_full_read {
-                let sources = Box::pin(api.list_overview_sources(request, &selection)).await?;
-                self.kinds = sources.kinds.into_iter().map(KindProfiles::into_known).collect();
-            }
-            let kinds = Vec::from_iter(self.kinds.iter().map(|kind| kind.open(api, request, &selection)));
-            self.records.begin_look(is_full_read);
-            let listening_since_ms = known.listening_since_ms;
-            let look = Look { kinds: &kinds, records: &self.records, until_ms, lasting: RECENT, listening_since_ms };
-            Box::pin(write_verdicts(&self.service, look, known)).await
-        });
-        Box::pin(api.run_complete(request, QueryPriority::Interactive, judge)).await
+        let TenantMinute { api, until_ms, .. } = *own.minute;
+        let request = &own.begin_request();
+        let selection = own.minute.select_service(request, &self.service);
+        if reading == Reading::Full {
+            let sources = Box::pin(api.list_overview_sources(request, &selection)).await?;
+            self.kinds = sources.kinds.into_iter().map(KindProfiles::into_known).collect();
+        }
+        let kinds = Vec::from_iter(self.kinds.iter().map(|kind| kind.open(api, request, &selection)));
+        self.records.begin_look(reading);
+        let listening_since_ms = known.listening_since_ms;
+        let look = Look { kinds: &kinds, records: &self.records, until_ms, lasting: RECENT, listening_since_ms };
+        Box::pin(write_verdicts(&self.service, look, known)).await
     }
 
     /// Reads the costs that a `test` needs. Returns `None` if the service no longer has that kind of measurement.
     #[boxed]
     pub async fn read_for_recovery<'a>(
         &'a self,
-        minute: TenantMinute<'a>,
+        own: &'a ServiceMinute<'a>,
         test: &'a RecoveryTest,
     ) -> Result<Option<Grid>, StatusError> {
-        let TenantMinute { api, tenant, until_ms } = minute;
-        let request = &api.begin_own_request(tenant);
-        let selection = minute.select_service(request, &self.service);
+        let TenantMinute { api, until_ms, .. } = *own.minute;
+        let request = &own.begin_request();
+        let selection = own.minute.select_service(request, &self.service);
         let kinds = Vec::from_iter(self.kinds.iter().map(|kind| kind.open(api, request, &selection)));
         let Some(kind) = kinds.iter().find(|it| it.kind.name == test.measurement) else { return Ok(None) };
-        let read = Box::pin(async {
-            let moment = Moment { until_ms, records: &Records::default() };
-            let span = TimeSpan::new(until_ms - RECOVERY_WINDOW_MS, until_ms);
-            let Some(grid) = kind.read_grid(moment, span).await? else { return Ok(None) };
-            kind.add_functions(moment, grid, &BTreeSet::from_iter(test.function.clone())).await.map(Some)
-        });
-        Box::pin(api.run_complete(request, QueryPriority::Interactive, read)).await
+        let moment = Moment { until_ms, records: &Records::default() };
+        let span = TimeSpan::new(until_ms - RECOVERY_WINDOW_MS, until_ms);
+        let Some(grid) = Box::pin(kind.read_grid(moment, span)).await? else { return Ok(None) };
+        Box::pin(kind.add_functions(moment, grid, &BTreeSet::from_iter(test.function.clone()))).await.map(Some)
     }
 }
 

@@ -388,7 +388,7 @@ impl<'a> KindProfiles<'a> {
     }
 
     /// Returns a copy whose queries are charged to the memory of `request`.
-    fn in_attempt<'b>(&'b self, request: &'b Request) -> KindProfiles<'b> {
+    pub(super) fn in_attempt<'b>(&'b self, request: &'b Request) -> KindProfiles<'b> {
         KindProfiles { request, ..self.clone() }
     }
 

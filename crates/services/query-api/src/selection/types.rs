@@ -325,7 +325,7 @@ pub(crate) fn join_first_names(names: &[impl AsRef<str>]) -> String {
 }
 
 /// Restricts a selection to the named services if `op` is `Matches`, or to all other services if it is `MatchesNot`.
-pub(super) fn restrict_to_services(
+pub(crate) fn restrict_to_services(
     selection: &Selection,
     op: MatchOp,
     services: &[impl AsRef<str>],

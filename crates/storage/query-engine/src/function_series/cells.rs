@@ -17,7 +17,7 @@ use crate::grid::TimeGrid;
 use crate::groups::{Groups, NumberBySeries};
 use crate::select::SelectedPartition;
 
-/// Placeholder in `function_of_name` for a name that has not been looked up yet in the current partition.
+/// Placeholder in `function_of_name` for a name that has not been looked up yet in the current tree.
 const UNKNOWN: u32 = u32::MAX;
 /// Placeholder in `function_of_name` for a function that the query does not select.
 const UNWANTED: u32 = u32::MAX - 1;
@@ -33,7 +33,7 @@ pub(super) struct FunctionSeriesBuilder<'a> {
     grid: TimeGrid,
     groups: Groups<'a>,
     functions: HashMap<String, u32>,
-    /// Maps each function name id of the current partition to its index in `functions`.
+    /// Maps each function name id of the current tree to its index in `functions`.
     function_of_name: Vec<u32>,
     /// The `(self, total)` values of each `(group, function)` pair, by time bucket.
     points: HashMap<(u32, u32), Points<(i64, i64)>>,
@@ -75,8 +75,8 @@ impl<'a> FunctionSeriesBuilder<'a> {
         group_of
     }
 
-    /// Resets the mapping of name ids before the next partition is read, because each partition has its own name ids.
-    pub(super) fn start_partition(&mut self, symbols: &dyn SymbolSource) {
+    /// Resets the mapping of name ids before the values of another function tree are added, because each has its own name ids.
+    pub(super) fn start_tree(&mut self, symbols: &dyn SymbolSource) {
         self.function_of_name.clear();
         self.function_of_name.resize(symbols.name_count() as usize, UNKNOWN);
     }

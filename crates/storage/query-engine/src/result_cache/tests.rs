@@ -51,6 +51,18 @@ fn a_query_that_needs_more_than_fits_finds_as_much_as_fits() {
 }
 
 #[test]
+fn a_background_query_stores_only_what_it_needs_again_and_evicts_nothing() {
+    let cache = SharedQueryResultCache::new(10 * VALUE_BYTES as u64);
+    count_hits(&cache, 0..9);
+    let background = begin(&cache, "shop").in_background(true);
+    let value = || Arc::new(Value(Vec::new()));
+    let [first, second] = [20, 21].map(|key: u32| CacheKey::from_inputs(&key));
+    assert!(!background.try_insert(&first, &value()) && !background.try_insert_long_lived(&first, &value()));
+    assert_eq!([first, second].map(|key| background.try_insert_for_next_minute(&key, &value())), [true, false]);
+    assert_eq!(count_hits(&cache, 0..9), 9);
+}
+
+#[test]
 fn a_later_query_replaces_the_least_recently_used_values() {
     let cache = SharedQueryResultCache::new(10 * VALUE_BYTES as u64);
     let hits = [0..10, 0..3, 20..27, 20..27, 0..3, 3..4].map(|keys| count_hits(&cache, keys));

@@ -70,13 +70,17 @@ impl FilteredCallTree {
         rename_address(frame).is_some()
     }
 
-    /// Builds a copy of a function tree in which neighbouring addresses of one binary are one frame, named after the binary.
-    pub fn with_joined_addresses(symbols: &dyn SymbolSource) -> Self {
+    /// Builds a copy of a function tree in which neighbouring addresses of one binary are one frame, named after the binary. With
+    /// `stacks`, the copy has only these, and only these may be looked up in it.
+    pub fn with_joined_addresses(symbols: &dyn SymbolSource, stacks: Option<&[u32]>) -> Self {
+        let is_needed = stacks.map(|stacks| mark_paths(symbols, stacks));
         let mut names = Names::default();
         let mut renamed = vec![None; symbols.name_count() as usize];
         let mut paths = Paths::new();
         let mut nodes = vec![0; symbols.function_node_count() as usize];
-        for node in 1..symbols.function_node_count() {
+        for node in
+            (1..symbols.function_node_count()).filter(|node| is_needed.as_ref().is_none_or(|it| it[*node as usize]))
+        {
             let old_name = symbols.function_node_name(node);
             let (name, is_address) = *renamed[old_name as usize].get_or_insert_with(|| {
                 let text = symbols.name(old_name);
@@ -88,8 +92,14 @@ impl FilteredCallTree {
             let is_repeat = is_address && paths.nodes[above as usize].name == name;
             nodes[node as usize] = if is_repeat { above } else { paths.child(above, name) };
         }
-        let stack_nodes = (0..symbols.stack_count()).map(|stack| nodes[symbols.function_node(stack) as usize]);
-        Self::from_paths(&paths, names, stack_nodes)
+        let find_node = |stack: u32| nodes[symbols.function_node(stack) as usize];
+        let Some(stacks) = stacks else {
+            return Self::from_paths(&paths, names, (0..symbols.stack_count()).map(find_node));
+        };
+        let Self { stack_nodes: ends, trie } = Self::from_paths(&paths, names, stacks.iter().copied().map(find_node));
+        let mut stack_nodes = vec![LEFT_OUT; symbols.stack_count() as usize];
+        stacks.iter().zip(ends).for_each(|(stack, node)| stack_nodes[*stack as usize] = node);
+        Self { stack_nodes, trie }
     }
 
     /// `stack_nodes` has the node of `paths` in which each stack ends.
@@ -141,6 +151,18 @@ impl FilteredCallTree {
     pub fn has_stack(&self, stack: u32) -> bool {
         self.stack_nodes.get(stack as usize).is_some_and(|node| *node != LEFT_OUT)
     }
+}
+
+/// Says for each node of a function tree whether one of the `stacks` passes through it.
+fn mark_paths(symbols: &dyn SymbolSource, stacks: &[u32]) -> Vec<bool> {
+    let mut is_marked = vec![false; symbols.function_node_count() as usize];
+    for stack in stacks {
+        let mut node = symbols.function_node(*stack);
+        while node != 0 && !std::mem::replace(&mut is_marked[node as usize], true) {
+            node = symbols.function_node_parent(node);
+        }
+    }
+    is_marked
 }
 
 /// Returns the name that a frame has without its address, also if the name encodes a position. `None` if the frame is not an address.

@@ -8,7 +8,7 @@ use flamelake_readings::reading::ProcessPushHistory;
 const SAMPLING_CHANCE_MIN: f64 = 1e-4;
 
 /// What the labels of a service's processes say about gaps in its profiles.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Excuses {
     /// The largest share of a process's profiles that the server's sampling rules have dropped.
     pub(super) dropped_share: f64,

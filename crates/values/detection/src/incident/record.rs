@@ -25,7 +25,7 @@ const WHOLE_SHARE: f64 = u16::MAX as f64;
 /// The memory of a pod or a function, besides its minutes.
 const ENTRY_BYTES: usize = 128;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Presence {
     #[default]
     Absent,
@@ -65,6 +65,8 @@ pub struct Record {
     is_state: bool,
     is_from_machines: bool,
     excuses: Excuses,
+    /// The last time at which new profiles have had the same senders and excuses as the record.
+    confirmed_ms: i64,
     pods: BTreeMap<PodId, PodRecord>,
     /// For each function that has been read, the time up to which its shares are right.
     functions: BTreeMap<String, i64>,
@@ -102,6 +104,7 @@ impl Record {
             is_state: total.measure == AggregationMethod::Average,
             is_from_machines: read.readings.is_from_machines(),
             excuses: Excuses::from_processes(read.readings.profiled_processes()),
+            confirmed_ms: span.until_ms,
             pods,
             functions: BTreeMap::new(),
         })
@@ -110,6 +113,12 @@ impl Record {
     /// Returns the time that the minutes cover.
     pub fn span(&self) -> TimeSpan {
         self.span
+    }
+
+    /// Returns how many minutes the longest report lasts, rounded up. `None` unless profilers of machines have sent all profiles.
+    pub fn find_longest_report_minutes(&self) -> Option<i64> {
+        let longest_ms = self.pods.values().map(|pod| pod.profile_ms).max().filter(|_| self.is_from_machines)?;
+        Some(longest_ms / MINUTE_MS + 1)
     }
 
     fn to_minute(&self, at_ms: i64) -> usize {
@@ -124,10 +133,8 @@ impl Record {
             self.measure = newer.measure.clone();
         }
         if !newer.pods.is_empty() {
-            let is_whole = self.pods.is_empty() || from_ms == span.from_ms;
-            self.excuses = if is_whole { newer.excuses } else { self.excuses.join(newer.excuses) };
+            self.follow_senders(&newer, from_ms == span.from_ms);
         }
-        self.is_from_machines &= newer.is_from_machines || newer.pods.is_empty();
         let (first, count) = (self.to_minute(from_ms), self.to_minute(span.until_ms));
         let first_of_newer = newer.to_minute(from_ms);
         for id in newer.pods.keys() {
@@ -143,15 +150,31 @@ impl Record {
                     first_change = first_change.min(at);
                 }
             }
+            pod.profile_ms = pod.profile_ms.max(new.profile_ms);
             pod.is_frequent = new.is_frequent || pod.is_frequent && first > 0;
             if first == 0 {
                 pod.runs = Runs::default();
             }
             pod.runs.advance(span.from_ms, new.runs);
         }
-        self.pods.retain(|_, pod| pod.minutes.iter().any(|minute| minute.presence != Presence::Absent));
+        // The time of a machine's profiler covers each of its pods, also one that has ended long ago.
+        let least = if self.is_from_machines { Presence::Began } else { Presence::Covered };
+        self.pods.retain(|_, pod| pod.minutes.iter().any(|minute| minute.presence >= least));
         let changed_ms = span.from_ms + first_change as i64 * MINUTE_MS;
         self.functions.values_mut().for_each(|until_ms| *until_ms = changed_ms.min(*until_ms));
+    }
+
+    /// What earlier profiles have said about the senders holds until the last of them has left the record.
+    fn follow_senders(&mut self, newer: &Self, is_whole: bool) {
+        if is_whole || self.pods.is_empty() || self.confirmed_ms <= self.span.from_ms {
+            (self.excuses, self.is_from_machines) = (newer.excuses, newer.is_from_machines);
+        } else {
+            self.excuses = self.excuses.join(newer.excuses);
+            self.is_from_machines &= newer.is_from_machines;
+        }
+        if (self.excuses, self.is_from_machines) == (newer.excuses, newer.is_from_machines) {
+            self.confirmed_ms = self.span.until_ms;
+        }
     }
 
     fn move_to(&mut self, span: TimeSpan) {
@@ -364,9 +387,21 @@ mod tests {
             is_state: false,
             is_from_machines: false,
             excuses: Excuses::default(),
+            confirmed_ms: span.until_ms,
             pods: [(PodId::default(), PodRecord { minutes, ..PodRecord::default() })].into(),
             functions: [("work".to_owned(), span.until_ms)].into(),
         }
+    }
+
+    #[test]
+    fn an_excuse_ends_when_its_last_profile_has_left_the_record() {
+        let mut record = Record { excuses: Excuses { dropped_share: 0.5, ..Excuses::default() }, ..draw(0, &[1; 4]) };
+        let is_sampled = [1, 2, 3, 4].map(|first| {
+            let span = TimeSpan::new(first * MINUTE_MS, (first + 4) * MINUTE_MS);
+            record.advance(span, (first + 3) * MINUTE_MS, draw(first + 3, &[1]));
+            record.excuses.is_sampled()
+        });
+        assert_eq!(is_sampled, [true, true, true, false]);
     }
 
     #[test]

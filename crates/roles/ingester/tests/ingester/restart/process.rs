@@ -97,6 +97,7 @@ impl Process {
             watermarks,
             offered_blocks: Vec::new(),
             query: query.clone(),
+            is_background: false,
             memory: QueryMemoryAccount::default(),
         };
         let mut answers = vec![self.ingester.query(request).await.unwrap()];

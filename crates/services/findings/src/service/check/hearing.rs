@@ -34,7 +34,7 @@ pub(crate) enum Excuse {
 }
 
 /// Returns since when the server has listened without a gap, if there was one. A process that finds the check of an earlier one has restarted.
-pub(crate) fn find_listening_start_ms(known: &FindingsDocument, started_ms: i64) -> Option<i64> {
+pub(super) fn find_listening_start_ms(known: &FindingsDocument, started_ms: i64) -> Option<i64> {
     let check = known.incident_check.as_ref()?;
     check.listening_since_ms.max((check.until_ms < started_ms).then_some(started_ms))
 }
@@ -49,8 +49,15 @@ impl Hearing {
         self.since_ms.max(self.arrivals.refused_ms.get(service).copied())
     }
 
+    /// Returns the start of the oldest late profile that the check of the minute before `judged_ms` may have missed.
+    pub(super) fn find_oldest_late_ms(&self, service: &str, judged_ms: i64) -> Option<i64> {
+        // One more minute allows for pushes that were on their way to an ingester, and for the distributors' clocks.
+        let new = self.arrivals.late.get(service)?.iter().filter(|late| late.arrived_ms >= judged_ms - MINUTE_MS);
+        new.map(|late| late.oldest_ms).min()
+    }
+
     pub(super) fn excuse_silence(&self, service: &str) -> Option<Excuse> {
-        let Arrivals { accepted_ms, dropped_ms, refused_ms, limited_ms } = &self.arrivals;
+        let Arrivals { accepted_ms, dropped_ms, refused_ms, limited_ms, .. } = &self.arrivals;
         let is_recent = |at_ms: Option<&i64>| at_ms.is_some_and(|at_ms| *at_ms > self.until_ms - HEARD_WITHIN_MS);
         if [dropped_ms.get(service), refused_ms.get(service), limited_ms.as_ref()].into_iter().any(is_recent) {
             return Some(Excuse::NotStored);

@@ -8,9 +8,7 @@ use std::time::Duration;
 
 use flamelake_api::roles::ProfileAbsenceQuery;
 use flamelake_detection::incident::RECENT;
-use flamelake_detection::overview::FirstLead;
 use flamelake_model::{MINUTE_MS, SECOND_MS, StatusError, TenantId, TenantLife};
-use flamelake_readings::reading::QueryResultCaveat;
 use flamelake_runtime::boxed;
 use futures::StreamExt as _;
 use futures::future::join_all;
@@ -20,13 +18,12 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::hearing::{Hearing, find_listening_start_ms};
+use super::hearing::Hearing;
 use super::minute::{MinuteTask, TenantMemory, TenantVerdicts};
 use super::round::LATE_MS;
 use super::round_schedule::SILENT_EVERY_MS;
-use crate::scope::is_watched;
-use crate::service::keep::apply::RETURN_MS;
-use crate::service::keep::document::{CALM_CHECK_EVERY_MS, FindingsDocument, IncidentCheck, service_key};
+use crate::service::keep::document::{FindingsDocument, IncidentCheck, service_key};
+use crate::service::keep::verdict::Verdict;
 use crate::service::{CLOCK_POLL, FindingsService};
 
 /// A minute is judged this long after its end. The last profiles that began in it have then arrived from most agents.
@@ -34,23 +31,25 @@ const SETTLE_MS: i64 = 20 * SECOND_MS;
 /// A check that takes longer is followed by a pause of this length, which leaves room for other work. The first check of a large tenant
 /// takes minutes, so a pause as long as the check would delay its incidents.
 const LONG_CHECK: Duration = Duration::from_secs(30);
-/// The delay before the first check. Without it, every service would seem silent after the server itself has been down.
+/// The delay before the first check, unless other queriers are checking. Without it, every service would seem silent after the server itself has been down.
 const START_DELAY_MS: i64 = RECENT as i64 * MINUTE_MS;
 /// Maximum number of tenants that are checked concurrently.
 const TENANTS_AT_ONCE: usize = 4;
+/// A tenant's document is read again after this time, in case a change of it was not announced.
+const RELOAD_EVERY_MS: i64 = 30 * MINUTE_MS;
+/// While the server keeps refusing pushes, the end of that gap is stored only this often.
+const GAP_STORED_EVERY_MS: i64 = 10 * MINUTE_MS;
 
 /// What the schedule remembers between minutes. It is only a cache, so losing it is harmless.
 #[derive(Debug)]
 pub(crate) struct MinuteSchedule {
     tenants: Mutex<BTreeMap<TenantLife, Arc<ScheduledTenant>>>,
-    /// The tenants with an incident that has not ended. They are checked even if they send nothing.
-    troubled: Mutex<BTreeSet<TenantId>>,
     turns: Semaphore,
 }
 
 impl Default for MinuteSchedule {
     fn default() -> Self {
-        Self { tenants: Mutex::default(), troubled: Mutex::default(), turns: Semaphore::new(TENANTS_AT_ONCE) }
+        Self { tenants: Mutex::default(), turns: Semaphore::new(TENANTS_AT_ONCE) }
     }
 }
 
@@ -64,9 +63,9 @@ struct ScheduledTenant {
 
 #[derive(Debug, Default)]
 struct TenantState {
-    /// The stored document without its history. `None` if the tenant is idle, or the document must be read again.
-    known: Option<FindingsDocument>,
     memory: TenantMemory,
+    /// The last delete before the `memory` was filled.
+    last_delete: Option<String>,
     /// The time since which the tenant has been idle, and the time of the next query for its profiles.
     idle_since_ms: Option<i64>,
     next_ms: i64,
@@ -75,16 +74,22 @@ struct TenantState {
 }
 
 impl FindingsService {
-    /// Checks the tenants that this process is responsible for once a minute, until `stop` is cancelled.
+    /// Checks the services that this process is responsible for once a minute, until `stop` is cancelled.
     #[boxed]
     pub async fn run_incident_job(self, stop: CancellationToken) {
         let start_ms = self.now_ms();
         let mut begun_ms = None;
+        let mut greeted_ms = None;
+        let mut has_joined = false;
         let mut minutes = FuturesUnordered::new();
         loop {
             let now_ms = self.now_ms();
             let until_ms = start_of_minute(now_ms);
-            let is_settled = now_ms >= until_ms + SETTLE_MS && (now_ms - start_ms).abs() >= START_DELAY_MS;
+            let is_delayed = (now_ms - start_ms).abs() < START_DELAY_MS;
+            if is_delayed && !has_joined && minutes.is_empty() && greeted_ms.replace(until_ms) != Some(until_ms) {
+                has_joined = stop.run_until_cancelled(self.greet_colleagues()).await.unwrap_or_default();
+            }
+            let is_settled = now_ms >= until_ms + SETTLE_MS && (has_joined || !is_delayed);
             if is_settled && begun_ms.replace(until_ms) != Some(until_ms) {
                 minutes.push(self.check_for_incidents());
             }
@@ -101,7 +106,9 @@ impl FindingsService {
     pub(crate) async fn check_for_incidents(&self) {
         let until_ms = start_of_minute(self.now_ms());
         self.directories.forget_old(until_ms);
+        self.report_lag();
         let unflushed = (self.deps.list_unflushed_tenants)().await;
+        self.hear_colleagues().await;
         let tenants = match self.schedule_tenants(&unflushed).await {
             Ok(tenants) => tenants,
             Err(error) => return info!(%error, "cannot list the tenants to check for incidents; will retry"),
@@ -113,6 +120,12 @@ impl FindingsService {
         if join_all(checks).await.into_iter().all(|has_had_turn| has_had_turn) {
             self.metrics.incidents_checked.set(until_ms / SECOND_MS);
         }
+        self.report_lag();
+    }
+
+    fn report_lag(&self) {
+        let lag_ms = self.progress.find_oldest_due_ms().map_or(0, |due_ms| self.now_ms() - due_ms);
+        self.metrics.incidents_lag.set(lag_ms.max(0) / SECOND_MS);
     }
 
     async fn schedule_tenants(
@@ -120,10 +133,8 @@ impl FindingsService {
         unflushed: &BTreeSet<TenantId>,
     ) -> Result<BTreeMap<TenantLife, Arc<ScheduledTenant>>, StatusError> {
         let limits = &self.deps.limits;
-        let mut tenants = BTreeSet::from_iter(self.list_tenants_to_check().await?);
-        tenants.extend(unflushed.iter().cloned());
-        tenants.retain(|tenant| (self.deps.owns)(tenant) && limits.for_tenant(tenant).findings_enabled);
-        self.minutes.troubled.lock().retain(|tenant| tenants.contains(tenant));
+        let mut tenants = self.list_tenants_to_check(unflushed).await?;
+        tenants.retain(|tenant| (self.deps.is_active)(tenant) && limits.for_tenant(tenant).findings_enabled);
         let lives = limits.lives();
         let mut scheduled = self.minutes.tenants.lock();
         let mut old = std::mem::take(&mut *scheduled);
@@ -131,12 +142,16 @@ impl FindingsService {
             let own = old.remove(&life).unwrap_or_default();
             scheduled.insert(life, own);
         }
+        self.progress.begin_minute(|life| scheduled.contains_key(life));
         Ok(scheduled.clone())
     }
 
     /// Checks a tenant. Returns false if it has to skip this minute, because an earlier one is still waiting.
     async fn take_turn(&self, tenant: &TenantId, own: &ScheduledTenant, has_unflushed_rows: bool) -> bool {
         let clock = &self.deps.clock;
+        if has_unflushed_rows {
+            self.progress.of(tenant).share.due_ms.get_or_insert(start_of_minute(self.now_ms()));
+        }
         let Ok(waiting) = own.next.try_lock() else { return false };
         let mut state = own.state.lock().await;
         if state.rests_until > clock.monotonic() {
@@ -146,9 +161,9 @@ impl FindingsService {
         drop(waiting);
 
         let started = clock.monotonic();
-        let is_troubled = self.minutes.troubled.lock().contains(tenant);
-        if !is_troubled && !self.is_active(tenant, &mut state, has_unflushed_rows).await {
-            state.known = None;
+        let is_troubled = self.progress.of(tenant).is_troubled;
+        if !is_troubled && !self.is_sending(tenant, &mut state, has_unflushed_rows).await {
+            self.progress.of(tenant).rest();
             state.memory = TenantMemory::default();
         } else if let Err(error) = Box::pin(self.check_tenant(tenant, &mut state)).await {
             warn!(%tenant, %error, "cannot check this tenant for incidents; will retry in a minute");
@@ -159,19 +174,8 @@ impl FindingsService {
         true
     }
 
-    /// Remembers whether the tenant's newest `document` has an incident that must be followed.
-    pub(crate) fn note_incidents(&self, tenant: &TenantId, document: &FindingsDocument) {
-        let now_ms = self.now_ms();
-        let limits = self.deps.limits.for_tenant(tenant);
-        let mut troubled = self.minutes.troubled.lock();
-        match document.list_incidents().any(|it| !it.has_ended(now_ms) && is_watched(&limits, &it.finding.service)) {
-            true => troubled.insert(tenant.clone()),
-            false => troubled.remove(tenant),
-        };
-    }
-
     /// Whether the tenant has profiles of the last hour. The longer the tenant has been idle, the less often this is queried.
-    async fn is_active(&self, tenant: &TenantId, state: &mut TenantState, has_unflushed_rows: bool) -> bool {
+    async fn is_sending(&self, tenant: &TenantId, state: &mut TenantState, has_unflushed_rows: bool) -> bool {
         let now_ms = self.now_ms();
         if (now_ms..=now_ms + SILENT_EVERY_MS).contains(&(state.next_ms - 1)) && !has_unflushed_rows {
             return false;
@@ -189,40 +193,47 @@ impl FindingsService {
     }
 
     async fn check_tenant(&self, tenant: &TenantId, state: &mut TenantState) -> Result<(), StatusError> {
-        let known = match state.known.take() {
-            Some(known) => known,
-            None => {
-                // The previous owner of the tenant may have left news behind.
-                let known = self.load_retained(tenant).await?;
-                self.note_incidents(tenant, &known);
-                self.queue_news(tenant, &known).await;
-                known
-            }
-        };
-        let last_delete = known.erased.last().cloned();
-        let Err(error) = Box::pin(self.check_and_store(tenant, state, known)).await else { return Ok(()) };
-        let known = self.load_retained(tenant).await?;
-        if known.erased.last() == last_delete.as_ref() {
+        let known = self.find_known(tenant).await?;
+        let Err(error) = Box::pin(self.check_and_store(tenant, state, &known)).await else { return Ok(()) };
+        let newer = self.publish(tenant, &self.load_retained(tenant).await?).await;
+        if newer.erased.last() == known.erased.last() {
             return Err(error);
         }
-        // A delete has voided the verdicts, and what was read before it.
-        state.memory = TenantMemory::default();
-        Box::pin(self.check_and_store(tenant, state, known)).await
+        // A delete has voided the verdicts.
+        Box::pin(self.check_and_store(tenant, state, &newer)).await
+    }
+
+    /// Returns the tenant's document, from memory if no change is known.
+    async fn find_known(&self, tenant: &TenantId) -> Result<Arc<FindingsDocument>, StatusError> {
+        let now_ms = self.now_ms();
+        let kept = self.progress.of(tenant).known.clone();
+        match kept.filter(|(_, read_ms)| (now_ms - read_ms).abs() < RELOAD_EVERY_MS) {
+            Some((known, _)) => Ok(known),
+            // Another querier may have left news behind.
+            None => Ok(self.publish(tenant, &self.load_retained(tenant).await?).await),
+        }
     }
 
     async fn check_and_store(
         &self,
         tenant: &TenantId,
         state: &mut TenantState,
-        mut known: FindingsDocument,
+        known: &FindingsDocument,
     ) -> Result<(), StatusError> {
+        let last_delete = known.erased.last().cloned();
+        if state.last_delete != last_delete {
+            // What was read before a delete may have names of deleted profiles.
+            self.refresh_catalog(tenant).await?;
+            state.memory = TenantMemory::default();
+            state.last_delete.clone_from(&last_delete);
+            self.announce_change(tenant);
+        }
         let until_ms = start_of_minute(self.now_ms());
         let arrivals = (self.deps.read_arrivals)(tenant.clone()).await;
-        let hearing = &Hearing::new(until_ms, arrivals, find_listening_start_ms(&known, self.started_ms));
-        let task =
-            MinuteTask { tenant, until_ms, limits: &self.deps.limits.for_tenant(tenant), known: &known, hearing };
+        let hearing = &Hearing::new(until_ms, arrivals, self.find_listening_start_ms(known));
+        let task = MinuteTask { findings: self, tenant, until_ms, known, hearing };
         let found = self.deps.incidents.0.check(task, &mut state.memory).await?;
-        self.report_failures(tenant, &known, &found);
+        self.report_failures(tenant, &found);
 
         let check = IncidentCheck {
             until_ms,
@@ -234,28 +245,43 @@ impl FindingsService {
             listening_since_ms: hearing.since_ms,
             is_stalled: found.is_stalled,
         };
-        let is_troubled = self.minutes.troubled.lock().contains(tenant);
-        if is_troubled
-            || !found.verdicts.is_empty()
-            || known.incident_check.as_ref().is_none_or(|old| differs(old, &check))
-        {
-            let finish = |document: &mut FindingsDocument| {
-                // Another querier may have stored a newer check.
-                if document.find_current_check(until_ms).is_none_or(|stored| stored.until_ms <= until_ms) {
-                    document.incident_check = Some(check.clone());
-                }
-            };
-            known = self.commit(tenant, &known, &found.verdicts, finish).await?;
-        }
-        state.known = Some(without_history(known, until_ms));
-        Ok(())
+        self.progress.of(tenant).finish_check(check.clone(), last_delete);
+        Box::pin(self.store_check(tenant, known, &found.verdicts, check)).await
     }
 
-    fn report_failures(&self, tenant: &TenantId, known: &FindingsDocument, found: &TenantVerdicts) {
+    /// Stores the verdicts, together with the check of all queriers. Nothing is written for a calm tenant.
+    async fn store_check(
+        &self,
+        tenant: &TenantId,
+        known: &FindingsDocument,
+        verdicts: &[Verdict],
+        own: IncidentCheck,
+    ) -> Result<(), StatusError> {
+        let until_ms = own.until_ms;
+        // An incident ends some minutes after its last verdict, and the receivers must hear of that.
+        let is_troubled = self.progress.of(tenant).is_troubled && (self.deps.owns)(tenant);
+        let must_commit = is_troubled || !verdicts.is_empty();
+        if !must_commit && !has_new_gap(known, &own) {
+            return Ok(());
+        }
+        let check = self.join_with_colleagues(tenant, known, own).await;
+        if !must_commit && check.is_none() {
+            return Ok(());
+        }
+        let finish = |document: &mut FindingsDocument| {
+            // Another querier may have stored a newer check.
+            if check.is_some() && document.find_current_check(until_ms).is_none_or(|it| it.until_ms <= until_ms) {
+                document.incident_check.clone_from(&check);
+            }
+        };
+        self.commit(tenant, known, verdicts, finish).await.map(drop)
+    }
+
+    fn report_failures(&self, tenant: &TenantId, found: &TenantVerdicts) {
         let failed = found.failures.len();
         self.metrics.incident_checks.with_label_values(&["ok"]).inc_by((found.services - failed) as u64);
         self.metrics.incident_checks.with_label_values(&["failed"]).inc_by(failed as u64);
-        let is_new = known.incident_check.as_ref().is_none_or(|check| check.failed == 0);
+        let is_new = self.progress.of(tenant).share.check.as_ref().is_none_or(|check| check.failed == 0);
         if let Some((service, error)) = found.failures.first_key_value().filter(|_| is_new) {
             warn!(%tenant, failed, service, error, "cannot check some services for incidents; will retry every minute");
         }
@@ -266,23 +292,8 @@ fn start_of_minute(at_ms: i64) -> i64 {
     at_ms - at_ms.rem_euclid(MINUTE_MS)
 }
 
-/// Whether the `new` check of a calm tenant is worth a write.
-fn differs(old: &IncidentCheck, new: &IncidentCheck) -> bool {
-    let shown = |note: &FirstLead| (note.service.clone(), note.change.clone());
-    let kind = |note: &QueryResultCaveat| note.kind.clone();
-    (new.until_ms - old.until_ms).abs() >= CALM_CHECK_EVERY_MS
-        || (old.failed == 0) != (new.failed == 0)
-        || old.unjudged != new.unjudged
-        || !old.notes.iter().map(shown).eq(new.notes.iter().map(shown))
-        || !old.excuses.iter().map(kind).eq(new.excuses.iter().map(kind))
-}
-
-/// Drops what cannot matter to the next check, because the rest stays in memory.
-fn without_history(mut document: FindingsDocument, now_ms: i64) -> FindingsDocument {
-    document.findings.retain(|stored| stored.finding.resolved_ms.is_none());
-    // Only a rise that began with a version is blamed on it, and the detector sees no further back.
-    document.releases.retain(|stored| stored.release.since_ms + 2 * RETURN_MS > now_ms);
-    document.leak_coverage.clear();
-    document.firings.clear();
-    document
+/// Whether a later process needs this `check` to know since when the server has listened. It takes any stored check for a sign of a restart.
+fn has_new_gap(known: &FindingsDocument, check: &IncidentCheck) -> bool {
+    let Some(stored) = &known.incident_check else { return true };
+    check.listening_since_ms > stored.listening_since_ms.map(|since_ms| since_ms + GAP_STORED_EVERY_MS)
 }

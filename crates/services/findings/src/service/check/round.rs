@@ -23,6 +23,8 @@ pub(crate) const DELAY_MS: i64 = MINUTE_MS;
 /// timestamp is its start, and the profile may cover a long time or wait in an agent or a collector. The value equals the default of
 /// `validation.reject-older-than`.
 pub(crate) const LATE_MS: i64 = HOUR_MS;
+/// A round without news is stored only this often. A querier that takes over repeats the checks since then.
+const PROGRESS_STORED_EVERY_MS: i64 = HOUR_MS;
 const REFRESH_DAYS_MAX: i64 = 31;
 /// Results are stored this often, so that a long check of many services loses little when its process is killed.
 const STORE_EVERY: Duration = Duration::from_secs(20);
@@ -40,10 +42,18 @@ impl FindingsService {
     /// Checks the tenant's profiles that are new since the last periodic check. Returns the updated findings and releases.
     pub(crate) async fn watch_tenant(&self, tenant: &TenantId) -> Result<FindingsDocument, StatusError> {
         let reader = self.reader(tenant, QueryPriority::Background);
-        let known = self.load_retained(tenant).await?;
+        let started = self.deps.clock.monotonic();
+        let stored = self.store.load(tenant).await?;
+        let known = self.without_expired(tenant, stored.clone());
+        self.publish(tenant, &known).await;
+        // The catalog is read after the document, so it has every delete that the document knows.
+        self.refresh_catalog(tenant).await?;
         let until_ms = reader.now_ms - DELAY_MS;
         let (from_ms, occasion) = known
             .watched_ms
+            .map(|stored_ms| {
+                self.progress.of(tenant).share.watched_ms.map_or(stored_ms, |own_ms| own_ms.max(stored_ms))
+            })
             .map_or((until_ms, InspectionTrigger::FirstRound), |watched_ms| (watched_ms, InspectionTrigger::Round));
         let span = TimeSpan::new(from_ms.clamp(until_ms - DAY_MS, until_ms), until_ms);
         let recent = TimeSpan::new(span.from_ms - LATE_MS, until_ms);
@@ -65,7 +75,14 @@ impl FindingsService {
                 document.set_census(*census, with_memory);
             }
         };
-        self.commit(tenant, &known, &verdicts, finish).await
+        // A longer round may have stored verdicts already.
+        let is_calm = self.deps.clock.monotonic().saturating_sub(started) < STORE_EVERY
+            && is_only_progress(&stored, &verdicts, finish, reader.now_ms);
+        let document = if is_calm { stored } else { self.commit(tenant, &known, &verdicts, finish).await? };
+        let share = &mut self.progress.of(tenant).share;
+        share.watched_ms = Some(until_ms);
+        share.census_ms = census.as_ref().map(|_| until_ms).or(share.census_ms);
+        Ok(document)
     }
 
     /// Checks a time span immediately, for one service or for all. Partial results are stored even if an error is
@@ -145,6 +162,24 @@ impl FindingsService {
         }
         Ok((verdicts, failure))
     }
+}
+
+/// Whether a round changes nothing but the time up to which the tenant is checked, and the `stored` time is still recent.
+fn is_only_progress(
+    stored: &FindingsDocument,
+    verdicts: &[Verdict],
+    finish: impl Fn(&mut FindingsDocument),
+    now_ms: i64,
+) -> bool {
+    let mut changed = stored.clone();
+    changed.apply(verdicts, now_ms);
+    finish(&mut changed);
+    changed.watched_ms = stored.watched_ms;
+    if let Some((new, old)) = changed.census.as_mut().zip(stored.census) {
+        new.until_ms = old.until_ms;
+    }
+    changed == *stored
+        && stored.watched_ms.is_some_and(|at_ms| (0..PROGRESS_STORED_EVERY_MS).contains(&(now_ms - at_ms)))
 }
 
 /// Counts the services for which findings are enabled. Also returns the hashed names of those whose profiles can show leaks. Returns `None`

@@ -86,7 +86,7 @@ impl FindingsService {
             agenda.marked = self.store.list_tenants_with_findings().await?.into_iter().collect();
             agenda.marked_ms = Some(now_ms);
         }
-        let mut tenants = self.list_tenants_to_check().await?;
+        let mut tenants = self.list_tenants_to_check(&(self.deps.list_unflushed_tenants)().await).await?;
         tenants.extend(agenda.marked.iter().cloned());
         let owned: BTreeSet<TenantId> = tenants.into_iter().filter(|tenant| (self.deps.owns)(tenant)).collect();
         let lives = limits.lives();

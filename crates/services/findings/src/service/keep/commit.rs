@@ -1,5 +1,7 @@
 //! Stores a change of a tenant's findings, and passes it on to the metrics and the receivers.
 
+use std::sync::Arc;
+
 use flamelake_detection::finding::Finding;
 use flamelake_model::{StatusError, TenantId};
 
@@ -38,11 +40,17 @@ impl FindingsService {
         change: impl Fn(&mut FindingsDocument) -> Result<(), StatusError>,
     ) -> Result<FindingsDocument, StatusError> {
         let (document, ()) = self.store.change(tenant, change).await?;
-        let retained = self.without_expired(tenant, document.clone());
-        self.update_open_gauge(tenant, &retained);
-        self.note_incidents(tenant, &retained);
-        Box::pin(self.queue_news(tenant, &retained)).await;
+        self.announce_change(tenant);
+        self.publish(tenant, &self.without_expired(tenant, document.clone())).await;
         Ok(document)
+    }
+
+    /// Passes the newest findings on, whoever has stored them. Returns what the check for incidents needs of them.
+    pub(crate) async fn publish(&self, tenant: &TenantId, retained: &FindingsDocument) -> Arc<FindingsDocument> {
+        self.update_open_gauge(tenant, retained);
+        let known = self.remember(tenant, retained);
+        Box::pin(self.queue_news(tenant, retained)).await;
+        known
     }
 
     /// Sets the gauge of open findings. Only the querier that owns the tenant exports it, so that a sum over all

@@ -20,10 +20,8 @@ use crate::metrics::OpenCounts;
 const INCIDENTS_MAX: usize = 2000;
 const FINDINGS_MAX: usize = 2000;
 const RELEASES_MAX: usize = 2000;
-/// A calm tenant's check for incidents is stored only this often, because each write costs requests.
-pub(crate) const CALM_CHECK_EVERY_MS: i64 = 10 * MINUTE_MS;
-/// A stored check that is older than this does not describe the present.
-const CURRENT_MS: i64 = CALM_CHECK_EVERY_MS + 5 * MINUTE_MS;
+/// A check that is older than this does not describe the present.
+const CURRENT_MS: i64 = 15 * MINUTE_MS;
 
 /// What is stored for one tenant: its findings, its releases, and how far the periodic checks have got.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -54,13 +52,16 @@ pub(crate) struct FindingsDocument {
     pub(crate) failures: BTreeMap<String, String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) incident_check: Option<IncidentCheck>,
+    /// Says by how much the check for incidents is behind. It is not stored.
+    #[serde(skip)]
+    pub(crate) delay: Option<QueryResultCaveat>,
     pub(crate) releases: Vec<StoredRelease>,
     /// The ids of the most recent requests to delete profiles that have been applied to this document. Applying a request drops the
     /// findings and releases that may be derived from its profiles.
     pub(crate) erased: Vec<String>,
 }
 
-/// The last stored check for incidents.
+/// A check for incidents, of all services or of those of one querier.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct IncidentCheck {
@@ -83,6 +84,25 @@ pub(crate) struct IncidentCheck {
     /// Whether no service of the tenant sends profiles.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_stalled: bool,
+}
+
+impl IncidentCheck {
+    /// Adds the check of another querier's services.
+    pub(crate) fn join(mut self, other: Self) -> Self {
+        self.notes.extend(other.notes);
+        self.unjudged.extend(other.unjudged);
+        for excuse in other.excuses {
+            self.excuses.extend((!self.excuses.contains(&excuse)).then_some(excuse));
+        }
+        Self {
+            until_ms: self.until_ms.min(other.until_ms),
+            services: self.services + other.services,
+            failed: self.failed + other.failed,
+            listening_since_ms: self.listening_since_ms.max(other.listening_since_ms),
+            is_stalled: self.is_stalled || other.is_stalled,
+            ..self
+        }
+    }
 }
 
 /// How many services the last full check of a tenant saw: in total, with version labels, and with profiles that can show leaks.

@@ -167,6 +167,6 @@ impl FindingsService {
     ) -> Result<Option<(Receiver, FindingsDocument)>, StatusError> {
         let receivers = self.list_receivers(tenant).await.valid;
         let Some(receiver) = receivers.into_iter().find(|it| it.address == *address) else { return Ok(None) };
-        Ok(Some((receiver, self.load_retained(tenant).await?)))
+        Ok(Some((receiver, self.load_with_progress(tenant).await?)))
     }
 }

@@ -72,7 +72,7 @@ impl FindingsService {
             let text = format!("{name} fits no service that has sent profiles in the last three hours.");
             return Ok(AlertExplanation { text, ..AlertExplanation::default() });
         };
-        let document = self.load_retained(tenant).await?;
+        let document = self.load_with_progress(tenant).await?;
         let explanation = match is_watched(&self.deps.limits.for_tenant(tenant), service) {
             true => document.explain(service, find_label(&labels, Namespace).unwrap_or_default(), self.now_ms()),
             false => Explanation::Unknown,

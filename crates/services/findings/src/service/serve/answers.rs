@@ -14,7 +14,6 @@ use flamelake_readings::reading::QueryResultCaveat;
 
 use crate::scope::is_watched;
 use crate::service::FindingsService;
-use crate::service::check::hearing::find_listening_start_ms;
 use crate::service::check::reader::select_service;
 use crate::service::keep::document::{FindingsDocument, finding_id};
 use crate::service::keep::life::StoredFinding;
@@ -108,7 +107,7 @@ impl FindingsService {
     async fn load_shown(&self, tenant: &TenantId) -> Result<FindingsDocument, StatusError> {
         let limits = self.deps.limits.for_tenant(tenant);
         let prices = self.prices(tenant);
-        let mut document = self.load_retained(tenant).await?;
+        let mut document = self.load_with_progress(tenant).await?;
         document.findings.retain(|stored| is_watched(&limits, &stored.finding.service));
         document.releases.retain(|stored| is_watched(&limits, &stored.release.service));
         fold_incidents(&mut document.findings);
@@ -126,6 +125,7 @@ impl FindingsService {
         let prices = self.prices(tenant);
         let checked = self.describe_checks(tenant, &document);
         let mut notes = self.describe_failing_receivers(tenant, &document).await;
+        notes.extend(document.delay.take());
         if let Some(check) = document.find_current_check(self.now_ms()).cloned() {
             notes.extend(check.excuses);
             notes.extend(check.is_stalled.then(|| mark_stall(&mut document.findings)).flatten());
@@ -181,7 +181,7 @@ impl FindingsService {
         let incident_check = document.find_current_check(self.now_ms()).filter(|_| enabled);
         let mut checked = FindingScanProgress {
             enabled,
-            listening_since_ms: find_listening_start_ms(document, self.started_ms),
+            listening_since_ms: self.find_listening_start_ms(document),
             services_for_incidents: incident_check.map_or(0, |check| check.services),
             services_for_incidents_failed: incident_check.map_or(0, |check| check.failed),
             until_ms: document.census.map(|census| census.until_ms),

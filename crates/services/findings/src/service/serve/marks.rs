@@ -26,7 +26,7 @@ impl StoredFindings for FindingsService {
         if !limits.findings_enabled {
             return Ok(None);
         }
-        let document = self.load_retained(tenant).await?;
+        let document = self.load_with_progress(tenant).await?;
         let Some(check) = document.find_current_check(self.now_ms()) else { return Ok(None) };
         let mut marks = mark_incidents(&document);
         let is_unmarked = |note: &&FirstLead| marks.binary_search_by(|mark| mark.service.cmp(&note.service)).is_err();
