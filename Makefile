@@ -119,8 +119,11 @@ chart-test: build ## Test the chart, the alerts, the dashboards and the links of
 
 docs-test: build ## Run every command of the documentation on a real server, the quick start from a clean clone; check keys and links. DOCS_BUILD=1 builds there too.
 	scripts/lib/install-tools.sh recipes
+	scripts/lib/install-tools.sh chart
+	scripts/lib/install-tools.sh alertmanager
 	scripts/generate/commands-page.py --check
 	python3 scripts/check/docs-check.py
+	$(HOME)/.cache/flamelake/helm-venv/bin/python scripts/check/receivers-check.py
 	python3 scripts/check/runbooks-check.py
 	python3 scripts/check/links-check.py
 

@@ -21,5 +21,4 @@ jobs:
         with: {distribution: temurin, java-version: "21"}
       - uses: mamba-org/setup-micromamba@v3
       - uses: Swatinem/rust-cache@v2
-      - run: sudo apt-get update && sudo apt-get install --yes prometheus-alertmanager
       - run: make test-real

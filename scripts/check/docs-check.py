@@ -5,7 +5,7 @@ environment and are skipped. The README's quick start runs in a clean clone. Eve
 A block marked `text,output` shows the output of the `sh` block before it, and must match that output except for times and ids. `--write` fills these blocks in.
 
 Each page runs in its own network namespace, in which port 4040 is free and the host names of the examples resolve to loopback. If `unshare` is not
-available, the script reports that and runs no blocks. runbooks-check.py tests the runbooks.
+available, the script reports that and runs no blocks. runbooks-check.py tests the runbooks, and receivers-check.py the page on alerts.
 
 Usage: docs-check.py [--write] [PAGE…]
 FLAMELAKE_BIN: the server binary.
@@ -27,12 +27,14 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "drill"))
 import drills
 import exercised
+import namespaces
 import skips
 
 ROOT = exercised.ROOT
 RUNBOOKS = ROOT / "docs/runbooks"
-# An /etc/hosts line that maps the host names of the examples to loopback.
-HOSTS = "127.0.0.1 localhost flamelake pyroscope shop querier collector\n"
+ALERTS = ROOT / "docs/alerts.md"
+# The host names of the examples.
+HOSTS = ["flamelake", "pyroscope", "shop", "querier", "collector"]
 # The recipes of docs/agents.md profile these programs, whose function `checkout` uses 0.2 cores. Each recipe must measure that within 25 %, unless
 # its profile gives only a sum and not a rate. On a busy machine the programs cannot keep that pace, so the rates are not judged there.
 RECIPES = ROOT / "scripts/check/recipes"
@@ -59,7 +61,6 @@ OUTPUT = re.compile(r"^```text,output\n(.*?)^```", re.S | re.M)
 # What differs between two runs: times, the ids of findings, and the spaces that place a profile in a chart.
 VARYING = re.compile(r"(?:\d{4}-\d\d-\d\d )?\d\d:\d\d(?::\d\d)?|\b[0-9a-f]{16}\b|\s+")
 PAGE_SECONDS_MAX = 4 * exercised.PATIENCE_SECONDS
-IN_A_NETWORK = ["unshare", "--net", "--mount", "sh", "-c", 'ip link set lo up && mount --bind "$0" /etc/hosts && exec "$@"']
 
 
 def pages() -> list[pathlib.Path]:
@@ -102,17 +103,11 @@ def key_faults(path: pathlib.Path, keys: set[str]) -> Iterator[str]:
             yield f"the configuration key {name} does not exist"
 
 
-def can_have_a_network() -> bool:
-    return subprocess.run(["unshare", "--net", "--mount", "ip", "link", "set", "lo", "up"], capture_output=True).returncode == 0
-
-
 def bash(script: str, env: dict[str, str], cwd: pathlib.Path) -> tuple[str | int, str]:
     """Runs a bash script, and returns its exit status and output. Afterwards it kills the script's process group, to stop any background
     processes."""
-    with tempfile.NamedTemporaryFile("w") as hosts, tempfile.TemporaryFile("w+") as output:
-        hosts.write(HOSTS)
-        hosts.flush()
-        process = subprocess.Popen([*IN_A_NETWORK, hosts.name, "bash", "-c", script], stdout=output, stderr=output, env=env, cwd=cwd, start_new_session=True)
+    with namespaces.isolate(*HOSTS) as prefix, tempfile.TemporaryFile("w+") as output:
+        process = subprocess.Popen([*prefix, "bash", "-c", script], stdout=output, stderr=output, env=env, cwd=cwd, start_new_session=True)
         try:
             code: str | int = process.wait(PAGE_SECONDS_MAX)
         except subprocess.TimeoutExpired:
@@ -267,14 +262,14 @@ def output_faults(path: pathlib.Path, output: str) -> list[str]:
 
 def main() -> None:
     keys, failed, ran = known_keys(), 0, 0
-    can_run = can_have_a_network()
+    can_run = namespaces.is_available()
     if not can_run:
         print("docs: cannot create a network namespace (requires unshare and ip), so the code blocks are not run")
     found = pages()
     for path in found:
         name, text = path.relative_to(ROOT), path.read_text()
         faults = [] if path.name == "CHANGELOG.md" else list(key_faults(path, keys))
-        if can_run and blocks(text) and RUNBOOKS not in path.parents:
+        if can_run and blocks(text) and RUNBOOKS not in path.parents and path != ALERTS:
             code, output = run(path)
             print(*re.findall(r"^recipe: .*\n", output, re.M), sep="", end="")
             ran += len(blocks(text))

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what a step needs and says so. Steps: build (compile), check (lints), test (real components for integration tests),
 # runner (what runs the tests), chart (helm, promtool, nginx and what checks manifests), docs (mdBook), image (what builds and runs the image),
-# recipes (the profilers of docs/agents.md), s3 (versitygw, for drills and benchmarks), collector, datadog, debuginfod, firefox, keycloak, lake, openapi and seaweedfs (for the tests of these names in scripts/real),
+# alertmanager (for docs/alerts.md), recipes (the profilers of docs/agents.md), s3 (versitygw, for drills and benchmarks), collector, datadog, debuginfod, firefox, keycloak, lake, openapi and seaweedfs (for the tests of these names in scripts/real),
 # guest (for scripts/real/node-test.py).
 #
 # If the step `test` cannot install a tool, it continues, and the tests that need the tool report a skip. With CI=true, such a skip is a failure.
@@ -369,6 +369,16 @@ prometheus() {
   (cd "$scratch" && apt_download prometheus \
     && dpkg-deb -x prometheus_*.deb . && mkdir -p "$bin" && install usr/bin/prometheus usr/bin/promtool "$bin") \
     || say "could not get Prometheus: its tests and those of alerts and dashboards will skip, saying so"
+  rm -rf "$scratch"
+}
+# Debian's, unpacked and not installed, as etcd.
+alertmanager() {
+  local bin="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}" scratch
+  if [ -x "$bin/prometheus-alertmanager" ] && [ -x "$bin/amtool" ]; then return; fi
+  say "unpacking Alertmanager (Debian's) into $bin"
+  scratch="$(mktemp -d)"
+  (cd "$scratch" && apt_download prometheus-alertmanager && dpkg-deb -x prometheus-alertmanager_*.deb . \
+    && mkdir -p "$bin" && install usr/bin/prometheus-alertmanager usr/bin/amtool "$bin")
   rm -rf "$scratch"
 }
 # Moves the clock of a process that preloads it. Unpacked and not installed, as etcd.

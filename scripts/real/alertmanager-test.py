@@ -2,13 +2,12 @@
 """Checks that findings arrive in real Alertmanagers, which have the route of docs/alerts.md and the inhibition rules of kube-prometheus.
 
 Of two replicas, one restarts and later hangs. A third Alertmanager belongs to one tenant, and requires a client certificate.
-Requires openssl and Debian's package prometheus-alertmanager. FLAMELAKE_BIN is the path of the server binary."""
+Requires openssl. FLAMELAKE_BIN is the path of the server binary."""
 import contextlib
 import dataclasses
 import http.server
 import json
 import pathlib
-import shutil
 import signal
 import ssl
 import subprocess
@@ -23,9 +22,10 @@ from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import exercised
+from cluster import TOOLS
 from fake_clock import FakeClock
 
-PROGRAM = "prometheus-alertmanager"
+PROGRAM = TOOLS / "prometheus-alertmanager"
 # The server's clock must not be ahead of the Alertmanagers', or they would take an end for a time in the future.
 NOW = int(time.time()) // 600 * 600 - 600
 INHIBITIONS = [
@@ -65,8 +65,8 @@ class Alertmanager:
 
 @contextlib.contextmanager
 def receive_notifications() -> Iterator[tuple[str, Notifications]]:
-    """Stands in for PagerDuty and Teams. Yields its address, and the bodies by their path."""
-    bodies: Notifications = {"/pagerduty": [], "/teams": []}
+    """Stands in for PagerDuty and the team's own receiver. Yields its address, and the bodies by their path."""
+    bodies: Notifications = {"/pagerduty": [], "/team": []}
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_POST(self) -> None:
@@ -84,9 +84,8 @@ def receive_notifications() -> Iterator[tuple[str, Notifications]]:
 
 def write_route(folder: pathlib.Path, mock: str) -> None:
     route = (exercised.ROOT / "docs/alerts.md").read_text().split("```yaml,alertmanager\n")[1].split("```")[0]
-    # Debian's Alertmanager is older than the receiver for Teams.
-    route = route.replace("msteamsv2_configs", "webhook_configs").replace("webhook_url: https://YOUR_WORKFLOW_URL", f"url: {mock}/teams")
-    route = route.replace("route:\n", "route:\n  group_wait: 0s\n  group_interval: 1s\n")
+    route = route.replace("- name: team\n", f"- name: team\n    webhook_configs: [{{url: '{mock}/team'}}]\n")
+    route = route.replace("route:\n", "route:\n  group_by: [finding]\n  group_wait: 0s\n  group_interval: 1s\n")
     (folder / "alertmanager.yml").write_text(f"{route}global: {{pagerduty_url: '{mock}/pagerduty'}}\ninhibit_rules: {json.dumps(INHIBITIONS)}\n")
 
 
@@ -181,7 +180,7 @@ def check_route(red: Tenant, green: Tenant, one: Alertmanager, clock: FakeClock,
     expect("an incident inhibits only the alerts of its namespace", one.list_alerts,
            ["green batch cart incident active", "green prod cart restarts active", "red money cart outlier active", "red prod cart outlier suppressed"])
     expect("harm pages", list_pages, ["trigger cart · harm: pro"])
-    expect("and only the rest goes to the chat", lambda: {body["commonLabels"]["kind"] for body in got["/teams"]}, {"outlier", "incident"})
+    expect("and only the rest goes to the team", lambda: {body["commonLabels"]["kind"] for body in got["/team"]}, {"outlier", "incident"})
     green.run("--dismiss-service=cart", "--for=1h")
     expect("the dismissal of its service ends the page", lambda: list_pages()[1:], ["resolve cart · harm: pro"])
     clock.set(time.time())
@@ -206,8 +205,7 @@ def check(folder: pathlib.Path, got: Notifications) -> None:
 
 
 def main() -> None:
-    if not shutil.which(PROGRAM):
-        sys.exit(f"{PROGRAM} is not installed: run `apt-get install {PROGRAM}`")
+    subprocess.run([exercised.ROOT / "scripts/lib/install-tools.sh", "alertmanager"], check=True)
     with tempfile.TemporaryDirectory() as name, receive_notifications() as (mock, got):
         write_route(pathlib.Path(name), mock)
         check(pathlib.Path(name), got)

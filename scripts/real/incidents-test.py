@@ -2,7 +2,7 @@
 """Plays a real recording in simulated time against a cluster with two queriers, with the default settings of findings.
 
 After a day of healthy profiles with deploys, which must send nothing, an incident begins. A real Alertmanager must have it within five minutes,
-and later its end. Slack must get each once, although both queriers are killed meanwhile. Requires Debian's package prometheus-alertmanager.
+and later its end. Slack must get each once, although both queriers are killed meanwhile.
 FLAMELAKE_BIN is the path of the server binary."""
 import argparse
 import contextlib
@@ -10,7 +10,6 @@ import dataclasses
 import json
 import pathlib
 import random
-import shutil
 import signal
 import subprocess
 import sys
@@ -23,11 +22,12 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import agent_recordings
 import exercised
 from chat import receive_messages
+from cluster import TOOLS
 from cluster.simulated import SimulatedCluster
 from fake_clock import FakeClock
 from incidents.made_up import encode_number, encode_part
 
-ALERTMANAGER = "prometheus-alertmanager"
+ALERTMANAGER = TOOLS / "prometheus-alertmanager"
 SERVICE, CAUSE = "orders-django-reload", "load_template"
 QUERIERS = ["front-0", "front-1"]
 ROLES = dict.fromkeys(QUERIERS, "distributor,querier") | {"back": "ingester,store-gateway,compactor"}
@@ -180,8 +180,7 @@ def main() -> None:
     parser.add_argument("--minutes", type=int, default=24 * 60, help="for how long the service is healthy at least. Each minute takes about a second")
     parser.add_argument("--seed", type=int, default=1)
     arguments = parser.parse_args()
-    if not shutil.which(ALERTMANAGER):
-        sys.exit(f"{ALERTMANAGER} is not installed: run `apt-get install {ALERTMANAGER}`")
+    subprocess.run([exercised.ROOT / "scripts/lib/install-tools.sh", "alertmanager"], check=True)
     print("seed", arguments.seed)
     start = (int(time.time()) - INCIDENT_AGE_SECONDS) // 60 * 60 - 60 * (START_MINUTES + arguments.minutes)
     with tempfile.TemporaryDirectory() as name, run_alertmanager(folder := pathlib.Path(name)) as alertmanager, receive_messages() as (slack, messages):

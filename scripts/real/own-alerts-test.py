@@ -2,12 +2,10 @@
 """A team's own alert must lead to its cause, with a real Prometheus, a real Alertmanager and a real program whose lock gets slow.
 
 The route and the link are those of docs/alerts.md. It runs in real time, for about twelve minutes. Then it posts a storm of alerts.
-Requires Go and Debian's package prometheus-alertmanager. FLAMELAKE_BIN is the path of the server binary."""
+Requires Go. FLAMELAKE_BIN is the path of the server binary."""
 import contextlib
 import json
-import os
 import pathlib
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -19,9 +17,10 @@ from typing import Any
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import exercised
 from chat import receive_messages
+from cluster import TOOLS
 
-ALERTMANAGER = "prometheus-alertmanager"
-PROMETHEUS = pathlib.Path(os.environ.get("FLAMELAKE_TOOLS", pathlib.Path.home() / ".cache/flamelake/bin"), "prometheus")
+ALERTMANAGER = TOOLS / "prometheus-alertmanager"
+PROMETHEUS = TOOLS / "prometheus"
 # The detector compares with at least this much calm time.
 HEALTHY_SECONDS = 360
 STORM = 1000
@@ -93,9 +92,8 @@ def check_storm(alertmanager: str, texts: list[str]) -> None:
 
 
 def main() -> None:
-    if not shutil.which(ALERTMANAGER):
-        sys.exit(f"{ALERTMANAGER} is not installed: run `apt-get install {ALERTMANAGER}`")
-    subprocess.run([exercised.ROOT / "scripts/lib/install-tools.sh", "prometheus"], check=True)
+    for step in ("alertmanager", "prometheus"):
+        subprocess.run([exercised.ROOT / "scripts/lib/install-tools.sh", step], check=True)
     shop, alertmanager, prometheus = (f"127.0.0.1:{exercised.free_port()}" for _ in range(3))
     with contextlib.ExitStack() as stack:
         folder = stack.enter_context(tempfile.TemporaryDirectory())
