@@ -38,6 +38,7 @@ HOSTS = ["flamelake", "pyroscope", "shop", "querier", "collector"]
 # The recipes of docs/agents.md profile these programs, whose function `checkout` uses 0.2 cores. Each recipe must measure that within 25 %, unless
 # its profile gives only a sum and not a rate. On a busy machine the programs cannot keep that pace, so the rates are not judged there.
 RECIPES = ROOT / "scripts/check/recipes"
+CLIENTS = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", pathlib.Path.home() / ".cache/flamelake/target"), "clients")
 BEFORE_RECIPES = f"""set -e
 kill $!
 cp {RECIPES}/shop.* {RECIPES}/Shop.java .
@@ -46,6 +47,10 @@ go build -o shop-go shop.go
 cc -O2 -g -o shop shop.c
 javac Shop.java
 jar --create --file shop.jar --main-class Shop Shop.class
+ln -s {CLIENTS}/node/node_modules .
+# The SDK for Node.js sends only once a minute, and keeps its program from ending.
+export PYROSCOPE_FLUSH_INTERVAL_MS=2000
+node() {{ if [ -z "$NODE_OPTIONS" ]; then command node "$@"; else timeout 15 node "$@" || [ $? = 124 ]; fi; }}
 """
 AFTER_RECIPES = """for service in shop-go shop-java shop-native shop-python shop-node; do
   flamelake top $service --cumulative --output json 2>/dev/null | python3 -c '
@@ -53,6 +58,9 @@ import json, sys
 row = next(row for row in json.load(sys.stdin) if "checkout" in row["function"])
 print("recipe:", sys.argv[1], row["measure"], row["total_reading"], row["reading_unit"])
 assert row["total_reading"] > 0' $service
+done
+for service in cart-python cart-node; do
+  flamelake top $service version=1.4.2 "pod=$(uname -n)" --cumulative | grep checkout
 done
 """
 # Waits for the server that was last started in the background, and fails if it has ended.

@@ -151,12 +151,7 @@ test_fetched() {
   # The SDKs of other languages, for programs of integration-tests/clients; each is downloaded once.
   local clients="${CARGO_TARGET_DIR:?}/clients" sources
   sources="$(cd "$(dirname "$0")/../../integration-tests/clients" && pwd)"
-  if command -v npm >/dev/null && ! [ -e "$clients/node/node_modules/@pyroscope/nodejs" ]; then
-    say "installing the Node SDK into $clients/node"
-    mkdir -p "$clients/node" && cp "$sources"/node/package*.json "$clients/node/" \
-      && (cd "$clients/node" && npm ci --ignore-scripts --silent) \
-      || say "could not install the Node SDK: its test will skip, saying so"
-  fi
+  node_sdk
   if command -v npm >/dev/null && ! [ -e "$clients/inspector/node_modules/@modelcontextprotocol/inspector-cli" ]; then
     say "installing the MCP Inspector into $clients/inspector"
     mkdir -p "$clients/inspector" && cp "$sources"/inspector/package*.json "$clients/inspector/" \
@@ -189,6 +184,16 @@ test_fetched() {
   if ! "$venv/bin/python" -c 'import mcp' 2>/dev/null; then
     say "installing mcp into $venv"
     "$venv/bin/pip" install --quiet mcp==2.3.0 || say "could not install mcp: its tests will skip, saying so"
+  fi
+}
+node_sdk() {
+  local clients="${CARGO_TARGET_DIR:?}/clients" sources
+  sources="$(cd "$(dirname "$0")/../../integration-tests/clients" && pwd)"
+  if command -v npm >/dev/null && ! [ -e "$clients/node/node_modules/@pyroscope/nodejs" ]; then
+    say "installing the Node SDK into $clients/node"
+    mkdir -p "$clients/node" && cp "$sources"/node/package*.json "$clients/node/" \
+      && (cd "$clients/node" && npm ci --ignore-scripts --silent) \
+      || say "could not install the Node SDK: its test will skip, saying so"
   fi
 }
 # The page is tested in a real browser. Without windows it opens a page in half the time.
@@ -329,6 +334,8 @@ recipes() {
   command -v node >/dev/null || apt_install nodejs
   perf --version >/dev/null 2>&1 || (apt_install linux-perf) || apt_install "linux-tools-$(uname -r)"
   FLAMELAKE_TOOLS_VENV="$venv" wheels py-spy py-spy==0.4.4
+  "$venv/bin/python" -c 'import pyroscope' 2>/dev/null || "$venv/bin/pip" install --quiet pyroscope-io
+  node_sdk
 }
 # Links a program of the system into our folder, which is the only place in which the scripts look for it.
 link_installed() {

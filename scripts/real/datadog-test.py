@@ -24,7 +24,7 @@ PROGRAMS: dict[str, list[str | pathlib.Path]] = {
     "java": [shutil.which("java") or "java", "-Xshare:off", f"-javaagent:{INSTALLED / 'dd-java-agent-1.68.1.jar'}", "-cp", INSTALLED, "Shop"],
     "node": [shutil.which("node") or "node", SOURCES / "shop.js"],
 }
-SETTINGS = {"DD_PROFILING_ENABLED": "true", "DD_VERSION": "1.2", "DD_INSTRUMENTATION_TELEMETRY_ENABLED": "false", "DD_CRASHTRACKING_ENABLED": "false",
+SETTINGS = {"DD_PROFILING_ENABLED": "true", "DD_VERSION": "1.2", "DD_TAGS": "pod:shop-1", "DD_INSTRUMENTATION_TELEMETRY_ENABLED": "false", "DD_CRASHTRACKING_ENABLED": "false",
             "DD_TRACE_STARTUP_LOGS": "false", "DD_HOSTNAME": "shop-1", "PATH": "/usr/bin:/bin"}
 
 
@@ -47,7 +47,7 @@ def check(service: str, url: str, token: str, key: str) -> None:
     span, seconds = done.stdout.split()
 
     def read(kind: str, more: str = "") -> dict[str, int]:
-        query = urllib.parse.quote(f'{kind}{{service_name="{service}",version="1.2"{more}}}')
+        query = urllib.parse.quote(f'{kind}{{service_name="{service}",version="1.2",pod="shop-1"{more}}}')
         headers = {"authorization": f"Bearer {token}", "x-scope-orgid": "team-a"}
         return json.loads(exercised.ask(f"{url}/api/v1/readings?query={query}&until={int(ended_ms) + 60_000}", headers=headers)[1])["total"]
 
