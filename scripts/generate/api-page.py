@@ -1,21 +1,28 @@
 #!/usr/bin/env python3
-"""Writes docs/http-api.md from the OpenAPI document that the server serves. Each tag is a section. With --check, it only compares."""
+"""Writes two pages from the OpenAPI document that the server serves. Each tag is a section. With --check, it only compares.
+
+docs/http-api.md lists all routes, and explains those that users call most. docs/http-examples.md explains the others."""
 import json
 import pathlib
+import re
 import sys
 from collections.abc import Iterator
 from typing import Any
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-TARGET = ROOT / "docs/http-api.md"
 DOCUMENT = json.loads((ROOT / "crates/server/flamelake/openapi.json").read_text())
 SCHEMAS = DOCUMENT["components"]["schemas"]
+EXPLAINED_IN_MANUAL = ["Readings", "Kinds of measurement", "What changed", "Export to pprof", "Findings and releases"]
 # The types to which the descriptions of routes link. All others are only in the OpenAPI document.
 SHOWN_TYPES = ["ServerError", "IngestResponse"]
-HEAD = """# HTTP API
+MANUAL_HEAD = """# HTTP API
 
-This page is generated from the OpenAPI document, which the server serves at `/api/v1/openapi.json`. `make docs` writes both from [the routes](../crates/tools/openapi/routes.yaml) and the Rust types.
-The fields of each type are in [that document](../crates/server/flamelake/openapi.json), under `components.schemas`.
+This page lists all routes. Their parameters and types are in [the OpenAPI document](../crates/server/flamelake/openapi.json), which the server serves at
+`/api/v1/openapi.json`. The internals have [more examples](http-examples.md). `make docs` writes all three.
+"""
+EXAMPLES_HEAD = """# Examples and rules of the HTTP routes
+
+This page continues [HTTP API](http-api.md). `make docs` writes both from [the routes](../crates/tools/openapi/routes.yaml). The examples use these variables:
 """
 
 
@@ -35,32 +42,22 @@ def name_type(schema: Any) -> str:
     return f"{inner[0]} of {name_type(schema.get(inner[1]))}" if inner else str(schema["type"])
 
 
-def name_body(message: dict[str, Any]) -> str:
-    return ", ".join(name_type(it["schema"]) for it in message.get("content", {}).values() if "$ref" in it["schema"])
-
-
 def draw_table(columns: list[str], rows: list[list[str]]) -> str:
     return "".join("| " + " | ".join(cell.replace("|", "\\|") for cell in row) + " |\n" for row in [columns, ["---"] * len(columns), *rows])
 
 
-def describe_tag(tag: dict[str, str]) -> Iterator[str]:
-    own = [(method, path, it) for path, item in DOCUMENT["paths"].items() for method, it in item.items() if tag["name"] in it["tags"]]
-    yield f"## {tag['name']}\n"
-    rows = []
-    for method, path, it in own:
-        types = [name_body(it.get("requestBody", {})), name_body(it["responses"].get("200", {}))]
-        rows.append([f"`{method.upper()} {path}`", it["summary"], "" if it["operationId"][0].isupper() else " → ".join(filter(None, types))])
-    yield draw_table(["Route", "Does", "Types"], rows) if any(row[2] for row in rows) else draw_table(["Route", "Does"], [row[:2] for row in rows])
-    for method, path, operation in own:
-        meanings: dict[str, list[str]] = {}
-        for parameter in operation.get("parameters", []):
-            if parameter["in"] == "query":
-                schema = parameter["schema"]
-                kind = f"{name_type(schema['items'])}, can be repeated. " if schema["type"] == "array" else ""
-                meanings.setdefault(f"{kind}{schema.get('description', '')}".strip(), []).append(f"`{parameter['name']}`")
-        if meanings:
-            yield draw_table([f"Parameter of `{method.upper()} {path}`", "Meaning"], [[", ".join(names), text] for text, names in meanings.items()])
-    yield tag["description"]
+def list_routes(tag: str) -> str:
+    """Returns a table in which the routes with the same summary share a row."""
+    routes: dict[str, list[str]] = {}
+    for path, item in DOCUMENT["paths"].items():
+        for method, operation in item.items():
+            if tag not in operation["tags"]:
+                continue
+            if operation["summary"].startswith("The same as `GET`"):
+                routes[item["get"]["summary"]][-1] += ", or `POST` with a form"
+            else:
+                routes.setdefault(operation["summary"], []).append(f"`{method.upper()} {path}`")
+    return draw_table(["Route", "Does"], [[", ".join(names), summary] for summary, names in routes.items()])
 
 
 def describe_type(name: str) -> Iterator[str]:
@@ -73,13 +70,35 @@ def describe_type(name: str) -> Iterator[str]:
                                                     for field in dict.fromkeys([*required, *fields])])
 
 
+def write_manual() -> Iterator[str]:
+    yield MANUAL_HEAD
+    yield DOCUMENT["info"]["description"]
+    for tag in DOCUMENT["tags"]:
+        yield f"## {tag['name']}\n"
+        yield list_routes(tag["name"])
+        if tag["name"] in EXPLAINED_IN_MANUAL:
+            yield tag["description"]
+    yield "## Types\n"
+    for name in SHOWN_TYPES:
+        yield from describe_type(name)
+
+
+def write_examples() -> Iterator[str]:
+    yield EXAMPLES_HEAD
+    yield re.findall(r"^```sh\n.*?^```\n", DOCUMENT["info"]["description"], re.S | re.M)[0]
+    for tag in DOCUMENT["tags"]:
+        if tag["name"] not in EXPLAINED_IN_MANUAL:
+            yield f"## {tag['name']}\n"
+            yield tag["description"]
+
+
 def main() -> None:
-    parts = [HEAD, DOCUMENT["info"]["description"], *(part for tag in DOCUMENT["tags"] for part in describe_tag(tag)), "## Types\n"]
-    parts += [part for name in SHOWN_TYPES for part in describe_type(name)]
-    if "--check" not in sys.argv:
-        TARGET.write_text("\n".join(parts))
-    elif TARGET.read_text() != "\n".join(parts):
-        sys.exit("docs/http-api.md does not match openapi.json: run make docs")
+    for page, parts in (("docs/http-api.md", write_manual()), ("docs/http-examples.md", write_examples())):
+        text = "\n".join(parts)
+        if "--check" not in sys.argv:
+            (ROOT / page).write_text(text)
+        elif (ROOT / page).read_text() != text:
+            sys.exit(f"{page} does not match openapi.json: run make docs")
 
 
 if __name__ == "__main__":
