@@ -3,7 +3,7 @@
 limit, which would reject the load.
 
 For each memory limit, it runs the load of docs/benchmarks.md over 64 connections, 40 concurrent uploads of 30 MB, and flame graphs of all services
-while blocks are merged. It prints a table, which docs/operations/memory.md summarises.
+while blocks are merged. It prints a table, which docs/design/memory.md summarises.
 
 Usage: scripts/drill/small-containers.py [MIB…] (default: 256 512 1024). Requires Linux with cgroups, root, and `make build` (FLAMELAKE_BIN, with
 flamelake-loadgen in the same folder)."""
