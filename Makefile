@@ -81,7 +81,7 @@ test-release: export FLAMELAKE_FULL_TESTS = 1
 test-release: SEED = $(shell date +%Y%m%d)
 test-release: run-tests ## Run all tests on the optimised build, with all rounds of the long ones; nightly.
 
-test-real: server ## Test beside real third-party software (scripts/real); nightly, about an hour. ONLY="NAME..." selects tests.
+test-real: server ## Test beside real third-party software (scripts/real); nightly, some hours. ONLY="NAME..." selects tests.
 	@$(COLLECT_SKIPS) 'scripts/real/run.sh $(ONLY)'
 
 quick: PROFILE = local

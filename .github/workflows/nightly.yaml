@@ -1,4 +1,5 @@
 # Works once the repository is public on GitHub. Runs Flamelake beside real third-party software, which takes too long for every push.
+# The server is built once, which takes 30 minutes on two cores. Each test of scripts/real then has a job of its own, because together they take hours.
 name: nightly
 on:
   schedule: [{cron: "47 2 * * *"}]
@@ -7,18 +8,39 @@ permissions: {contents: read}
 concurrency: {group: "nightly-${{ github.ref }}", cancel-in-progress: true}
 env: {CARGO_TERM_COLOR: always, CARGO_TARGET_DIR: "${{ github.workspace }}/target"}
 jobs:
-  real:
+  server:
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: 60
+    outputs: {tests: "${{ steps.list.outputs.tests }}"}
     steps:
       - uses: actions/checkout@v6
-        # The test of upgrades builds the last release.
+      - id: list
+        run: echo "tests=$(scripts/real/run.sh --list | jq --raw-input . | jq --slurp --compact-output .)" >> "$GITHUB_OUTPUT"
+      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - uses: Swatinem/rust-cache@v2
+      - run: make server
+      - uses: actions/upload-artifact@v7
+        with: {name: server, path: target/release/flamelake, retention-days: 1, if-no-files-found: error}
+  real:
+    needs: server
+    strategy:
+      fail-fast: false
+      matrix: {test: "${{ fromJSON(needs.server.outputs.tests) }}"}
+    runs-on: ubuntu-24.04
+    # The longest test is `agents`, which records for 53 minutes. `upgrade` builds three earlier releases, and `versitygw` the Rust tests.
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v6
+        # The tests of upgrades build earlier releases.
         with: {fetch-depth: 0}
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - uses: actions/setup-go@v6
         with: {go-version: "1.26"}
       - uses: actions/setup-java@v5
-        with: {distribution: temurin, java-version: "21"}
+        # `findings` needs the sizes of old objects, which only JDK 25 records.
+        with: {distribution: temurin, java-version: "${{ matrix.test == 'findings' && '25' || '21' }}"}
       - uses: mamba-org/setup-micromamba@v3
-      - uses: Swatinem/rust-cache@v2
-      - run: make test-real
+      - uses: actions/download-artifact@v8
+        with: {name: server, path: target/release}
+      - run: chmod +x target/release/flamelake
+      - run: make --old-file=server tools test-real ONLY=${{ matrix.test }}

@@ -1,8 +1,12 @@
 #!/usr/bin/env bash
 # Runs every executable scripts/real/NAME-test.*, one after the other and also after a failure. Fails if one of them failed.
-# Arguments select tests by NAME. FLAMELAKE_BIN: the server. Each test installs what it needs, and can be run alone.
+# Arguments select tests by NAME, and --list prints all names. FLAMELAKE_BIN: the server. Each test installs what it needs, and can be run alone.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+if [ "${1:-}" = --list ]; then
+  find scripts/real -maxdepth 1 -type f -executable -name '*-test.*' -printf '%f\n' | sed 's/-test\..*//' | sort
+  exit
+fi
 export FLAMELAKE_BIN="${FLAMELAKE_BIN:-${CARGO_TARGET_DIR:-$HOME/.cache/flamelake/target}/release/flamelake}"
 [ -x "$FLAMELAKE_BIN" ] || { echo "test-real: $FLAMELAKE_BIN is missing: run \`make server\`" >&2; exit 2; }
 
