@@ -295,7 +295,7 @@ tags:
       for profiles without the start lines of functions, such as those of eBPF profilers.
   - name: Findings and releases
     routes:
-      GET /api/v1/findings: {id: list_findings, summary: Lists findings, query: FindingParameters, only: [state, kind, service, limit], returns: FindingList}
+      GET /api/v1/findings: {id: list_findings, summary: Lists findings, query: FindingParameters, only: [state, kind, service, id, active_from, active_until, limit], returns: FindingList}
       POST /api/v1/findings/refresh: {id: refresh_findings, summary: "Lists findings after it has [judged a range](findings.md#operate-the-checks). A querier runs one refresh per tenant at a time", query: FindingParameters, only: [state, kind, service, limit, from, until], returns: FindingList}
       POST /api/v1/findings/dismiss: {id: dismiss_finding, summary: "[Hides](findings.md#dismiss-a-finding-or-a-service) a finding", query: FindingParameters, only: [id, duration, reason], returns: Finding}
       POST /api/v1/findings/restore: {id: restore_finding, summary: Shows a finding again, query: FindingParameters, only: [id], returns: Finding}

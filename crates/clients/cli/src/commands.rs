@@ -58,7 +58,7 @@ enum Command {
     Overview(overview::Overview),
     /// Show where a request spent its time, in all services: flamelake trace TRACE_ID
     Trace(overview::Trace),
-    /// List regressions, leaks, outliers and known inefficiencies, the most urgent first.
+    /// List incidents, restarts, regressions, leaks, outliers and advice, the most urgent first.
     Findings(findings::Findings),
     /// Show whether a release costs more than the version before it: flamelake release shop 1.4.2 --wait
     Release(release::Release),

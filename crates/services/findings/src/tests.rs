@@ -8,6 +8,7 @@ mod sharing;
 mod sending;
 mod harm;
 mod alerts;
+mod pages;
 mod upgrade;
 mod model;
 
@@ -58,7 +59,7 @@ const NOW_MS: i64 = 1_800_000_000_000;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 const MINUTE: Duration = Duration::from_secs(60);
 const EVERYTHING: FindingFilter<'static> =
-    FindingFilter { state: None, kind: None, service: None, limit: 1000, has_incidents: true };
+    FindingFilter { state: None, kind: None, service: None, id: None, active: None, limit: 1000, has_incidents: true };
 
 /// A querier without profiles, which counts its queries.
 #[derive(Default)]

@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_detection::finding::FindingsOverview;
+use flamelake_detection::finding::{CostScope, FindingsOverview};
 use flamelake_detection::incident::RECENT;
 use flamelake_detection::incident::ranking::rank_verdicts;
 use flamelake_detection::incident::sentence::describe_what_was_compared;
@@ -232,9 +232,11 @@ async fn add_leads<'a>(
     let verdicts = rank_verdicts(std::mem::take(&mut found.verdicts), &overview.releases);
     for verdict in &verdicts {
         if !verdict.is_told_by(&overview.findings) {
-            match Box::pin(write_lead(if verdict.is_ongoing { look.kinds } else { kinds }, verdict)).await {
+            let incident = verdict.find_incident(&overview.findings);
+            let verdict = verdict.with_figures_of(incident);
+            match Box::pin(write_lead(if verdict.is_ongoing { look.kinds } else { kinds }, &verdict)).await {
                 Ok(lead) => {
-                    let finding = verdict.find_incident(&overview.findings).map(|it| it.id.clone()).unwrap_or_default();
+                    let finding = incident.map(|it| it.id.clone()).unwrap_or_default();
                     overview.leads.push(Lead { finding, ..lead });
                 }
                 Err(error) => found.failure = Some(error),
@@ -263,6 +265,7 @@ fn find_standing_lock(sections: &[Section<'_>]) -> Option<Lead> {
     let lead = find_waits(&measured).into_iter().find(|wait| wait.is_for_lock)?.hint;
     Some(Lead {
         text: format!("{} There are no earlier profiles that could show whether this is usual.", lead.text),
+        change: CostScope::AllPods.qualify(&lead.change),
         ..lead
     })
 }

@@ -6,6 +6,8 @@
 mod trouble;
 mod harm;
 mod life;
+mod scope;
+pub(crate) mod duration;
 mod row;
 mod text;
 
@@ -21,7 +23,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use self::harm::Harm;
-pub use self::life::{Dismissal, Ending, FindingEvent, FindingEventKind};
+pub use self::life::{Dismissal, EndedPeriod, Ending, FindingEvent, FindingEventKind};
+pub use self::row::describe_period;
+pub use self::scope::CostScope;
 pub use self::text::format_utc_minute;
 pub use self::trouble::{Trouble, TroubleKind};
 use crate::waste::CpuWaste;
@@ -113,8 +117,11 @@ pub struct Finding {
     /// The line of `function` to look at, if it is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub place: Option<SourceFileLine>,
-    /// The measurement before and now, formatted for display, such as `CPU 0.580 → 1.60 cores`. It can be empty.
+    /// The finding's one pair of figures with its scope, formatted for display, such as `CPU 0.580 → 1.60 cores per pod`. It can be empty.
     pub change: String,
+    /// Whose cost `change` and `amount` are. A server of release 0.7.0 does not send this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scope: Option<CostScope>,
     /// For an incident or for restarts, the measurement before and during the trouble.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub chart: Option<FindingChart>,
@@ -143,6 +150,9 @@ pub struct Finding {
     pub waste: Option<CpuWaste>,
     /// The additional cost in `unit`.
     pub amount: f64,
+    /// For an incident, the usual cost in `unit`, to which `amount` has been added.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub usual: Option<f64>,
     /// The unit of `amount`: `cores`, `seconds/s`, `bytes/s`, `bytes/h`, `goroutines/h` or `goroutines`. The hourly
     /// amounts of leaks are per process. So is the amount of an incident, which has the unit of its measurement.
     pub unit: String,
@@ -168,6 +178,9 @@ pub struct Finding {
     /// Why it ended, if that is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ending: Option<Ending>,
+    /// The last 20 times in which the trouble showed before it returned at `since_ms`, the oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub earlier_periods: Vec<EndedPeriod>,
     /// The dismissal that hides the finding.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dismissal: Option<Dismissal>,
@@ -288,7 +301,7 @@ pub struct FindingList {
 pub struct FindingScanProgress {
     /// Whether the background checks for findings are enabled for the tenant.
     pub enabled: bool,
-    /// The end of the newest profiles that were checked, or `None` before the first check.
+    /// The end of the newest profiles that were checked for regressions and leaks, or `None` before the first such check.
     pub until_ms: Option<i64>,
     /// When the server last restarted, or refused pushes for a limit of the tenant. Earlier gaps in profiles are not incidents.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -321,7 +334,9 @@ pub struct FindingScanProgress {
     pub leaks_ready_ms: Option<i64>,
     /// The other fields, except `until_ms`, summarised in a few sentences.
     pub summary: String,
-    /// The times that `summary` has in UTC, each as its text and in Unix milliseconds. A client can show them in another time zone.
+    /// One sentence that says how recent each check is. Empty before the first check.
+    pub recency: String,
+    /// The times that `summary` and `recency` have in UTC, each as its text and in Unix milliseconds. A client can show them in another time zone.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub summary_times: BTreeMap<String, i64>,
 }

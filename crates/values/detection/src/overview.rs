@@ -122,7 +122,7 @@ pub struct Lead {
     pub harm: Option<Harm>,
     /// A few sentences of plain text that describe what was noticed. They contain the function name from `to.function`.
     pub text: String,
-    /// The measurement before and now, formatted for display, such as `CPU 0.580 → 1.60 cores`. It can be empty.
+    /// The measurement before and now with its scope, formatted for display, such as `CPU 0.580 → 1.60 cores per pod`. It can be empty.
     #[serde(default)]
     pub change: String,
     /// The id of the open incident that reports the same problem, if there is one.
@@ -131,6 +131,9 @@ pub struct Lead {
     /// When it began, if that is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since_ms: Option<i64>,
+    /// When it ended, if it was over before the end of the range.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ended_ms: Option<i64>,
     /// The costliest line of the function in `to.function`.
     pub place: Option<SourceFileLine>,
     /// A reference to the profiles that show what `text` describes.
@@ -244,7 +247,7 @@ pub struct FirstLead {
     pub harm: Option<Harm>,
     /// The first sentences of the lead, with the figures and the cause, as plain text. Those of a second fault follow.
     pub text: String,
-    /// What has changed, in a few words, such as `more traffic` or `CPU 0.580 → 1.60 cores`.
+    /// What has changed, in a few words, such as `more traffic` or `CPU 0.580 → 1.60 cores per pod`.
     #[serde(default)]
     pub change: String,
     /// The function that `text` blames. It can be empty.

@@ -153,8 +153,12 @@ pub struct FindingsApiParameters {
     /// For a request to refresh the findings (the problems that the server detects by itself): the end of the time range to analyse.
     /// Default: now.
     pub until: String,
-    /// The id of the finding to dismiss or restore.
+    /// The id of a finding. A list then has only that finding, and those that are otherwise listed as one with it.
     pub id: String,
+    /// Lists only findings whose trouble showed at this time or later.
+    pub active_from: String,
+    /// Lists only findings whose trouble showed at this time or earlier.
+    pub active_until: String,
     /// How long a dismissal lasts, such as `2h`. Default: until it is undone.
     pub duration: String,
     /// Why the finding or the service is dismissed, in at most 1,000 characters.

@@ -65,8 +65,9 @@ pub(crate) struct Findings {
     /// Send a test message to each chat and Alertmanager, and show their answers. The test alert can page your team.
     #[arg(long, group = "action")]
     test_receivers: bool,
-    /// Output format. JSON is the server's whole answer, as one object.
-    #[arg(long, value_enum, ignore_case = true, default_value_t, value_name = "FORMAT")]
+    /// Output format: table, json or csv. JSON is one object, with the list in `findings` and what was checked in `checked`. With
+    /// --test-receivers, it has `receivers`.
+    #[arg(long, value_enum, ignore_case = true, default_value_t, value_name = "FORMAT", hide_possible_values = true)]
     output: CliOutputFormat,
     /// End with exit code 3 if there are no findings.
     #[arg(long)]
@@ -156,14 +157,14 @@ impl Findings {
         }
         parts.extend(list.dismissals.iter().map(|dismissal| screen.paragraph(&describe_dismissal(dismissal, zone), 0)));
         parts.extend(list.notes.iter().map(|note| screen.paragraph(&note.text, 0)));
-        let until = list.checked.until_ms.map(|ms| format!("Checked up to {}.", zone.show_minute(ms)));
+        let recency = list.checked.describe_recency(|ms| zone.show_minute(ms));
         let last = match list.findings.is_empty() {
             true if self.all => ["No findings.", &list.checked.summary],
             true => ["No open findings.", &list.checked.summary],
             false if list.findings.iter().any(|one| one.cost_per_year.is_some()) => [&list.price_note, ""],
             false => ["", ""],
         };
-        let sentences: Vec<&str> = last.into_iter().chain(until.as_deref()).filter(|text| !text.is_empty()).collect();
+        let sentences: Vec<&str> = last.into_iter().chain([recency.as_str()]).filter(|text| !text.is_empty()).collect();
         parts.extend((!sentences.is_empty()).then(|| screen.paragraph(&sentences.join(" "), 0)));
         parts.join("\n")
     }

@@ -18,8 +18,7 @@ pub(crate) fn finding(finding: &Finding, link: &str, zone: Zone, screen: &Screen
         FindingState::Resolved => "resolved",
         FindingState::Dismissed => "dismissed",
     };
-    let since = zone.show_minute(finding.since_ms);
-    let row = finding.write_row(&with_tenant(&finding.tenant, &finding.title), &since);
+    let row = finding.write_row(&with_tenant(&finding.tenant, &finding.title), |ms| zone.show_minute(ms));
     let ending = finding.ending.filter(|ending| *ending != Ending::Recovered).map_or("", Ending::describe);
     let facts = [finding.kind.name(), state, ending, &finding.cost_text].into_iter().filter(|fact| !fact.is_empty());
     let facts = screen.escape_sentence(&Vec::from_iter(facts).join(", "));

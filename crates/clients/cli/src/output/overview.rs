@@ -1,6 +1,7 @@
 //! Formats the overview of a service and the samples of a trace for the terminal. All sentences come from the server.
 
 use flamelake_client::overview::shell_command_for_query;
+use flamelake_detection::finding::describe_period;
 use flamelake_detection::overview::{
     EndpointOrPodCosts, FunctionWithHottestLine, Lead, ProfileTypeOverview, ProfilingSetupHint,
     ServiceOverviewResponse, TraceReport,
@@ -75,9 +76,10 @@ fn line(text: &str, screen: &Screen) -> String {
 
 fn draw_lead(lead: &Lead, zone: Option<Zone>, screen: &Screen) -> String {
     let place = lead.place.as_ref().map(|place| line(&place.to_string(), screen)).unwrap_or_default();
-    let since = zone.zip(lead.since_ms).map(|(zone, ms)| format!("since {}", zone.show_minute(ms))).unwrap_or_default();
+    let show = |time_ms: Option<i64>| zone.zip(time_ms).map(|(zone, ms)| zone.show_minute(ms));
+    let period = show(lead.since_ms).map(|since| describe_period(&since, show(lead.ended_ms).as_deref()));
     let harm = lead.harm.map_or("", |harm| harm.describe());
-    let columns = [&lead.to.service, harm, &lead.to.function, &lead.change, &since];
+    let columns = [&lead.to.service, harm, &lead.to.function, &lead.change, &period.unwrap_or_default()];
     let row = Vec::from_iter(columns.into_iter().filter(|column| !column.is_empty())).join(" · ");
     let title = heading(&format!("{row} ({})", lead.kind.name().replace('_', "-")), screen);
     title + &screen.paragraph(&lead.text, 2) + &place + &line(&shell_command_for_query(&lead.to), screen)

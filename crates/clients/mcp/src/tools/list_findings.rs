@@ -54,8 +54,8 @@ impl ToolCall for ListFindings {
             0 => format!("No {which}."),
             total => format!("The {which} ({total}), the most urgent first:"),
         });
-        let until = list.checked.until_ms.map(|ms| format!(" Checked up to {}.", show(ms))).unwrap_or_default();
-        page.notes(&[QueryResultCaveat::new("checked", format!("{}{until}", list.checked.summary))]);
+        let checked = format!("{} {}", list.checked.summary, list.checked.describe_recency(show));
+        page.notes(&[QueryResultCaveat::new("checked", checked.trim_end())]);
         if list.findings.iter().any(|finding| finding.cost_per_year.is_some()) {
             page.notes(&[QueryResultCaveat::new("prices", &list.price_note)]);
         }
@@ -78,7 +78,7 @@ pub(super) fn row(finding: &Finding, site: &McpToolSettings) -> Row {
     let code = [Some(function), place.as_ref()].into_iter().flatten().filter(|text| !text.is_empty());
     let code = Vec::from_iter(code.map(|text| quote(text))).join(", ");
     let quoted = Finding { function: code, place: None, change: escape(&finding.change), ..finding.clone() };
-    let first = quoted.write_row(&format!("{}{owner}", quote(&finding.title)), &since);
+    let first = quoted.write_row(&format!("{}{owner}", quote(&finding.title)), show);
     let mut lines = vec![
         format!("{first} ({}, {}{cost})", kind.name(), state_name.as_str().unwrap_or_default()),
         quote(&finding.summary),
@@ -102,6 +102,9 @@ pub(super) fn row(finding: &Finding, site: &McpToolSettings) -> Row {
         "change": escape(&finding.change), "at": place.as_deref().map(escape),
         "profiles": scope_json(&evidence.candidate, tenant), "against": evidence.baseline.as_ref().map(|scope| scope_json(scope, tenant)), "link": link,
     });
+    if let Some(resolved_ms) = finding.resolved_ms {
+        json["resolved"] = show(resolved_ms).into();
+    }
     if let Some(harm) = finding.harm {
         json["harm"] = harm.name().into();
     }

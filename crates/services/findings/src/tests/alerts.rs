@@ -61,7 +61,7 @@ async fn an_alert_is_answered_once_and_followed_up_once() {
         team.list_answers(),
         [
             "Slow &lt;!here&gt; is about s0, and nothing has changed in its profiles so far",
-            "Slow &lt;!here&gt; coincides with s0 · main.reserve · CPU 1 → 2 cores · since 2027-01-15 08:00 UTC"
+            "Slow &lt;!here&gt; coincides with s0 · main.reserve · CPU 1 → 2 cores per pod · since 2027-01-15 08:00 UTC"
         ]
     );
     let finding = team.findings.list_findings(&team.world.tenant, EVERYTHING).await.unwrap().findings.remove(0);

@@ -78,7 +78,7 @@ async fn a_service_that_flaps_sends_one_message_also_across_a_restart() {
         job.findings = job.world.start_with_limits(&job.receiver.url, true, asking_for_incidents());
         job.run(6, &[]).await;
     }
-    let message = "Flamelake found something in tenant shop:\n• cart · loop · CPU 1 → 2 cores · since 2027-01-15 07:57 UTC\n   It rose.";
+    let message = "Flamelake found something in tenant shop:\n• cart · loop · CPU 1 → 2 cores per pod · since 2027-01-15 07:57 UTC\n   It rose.";
     assert_eq!(job.receiver.list_messages(), [message]);
 
     // The chat has heard of the end, so it must also hear of the return.

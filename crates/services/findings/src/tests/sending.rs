@@ -60,7 +60,7 @@ async fn long_names_are_shortened_and_a_chat_with_a_low_limit_gets_every_row() {
     assert!(chat.list_messages()[0].ends_with("more will follow."));
     send_for(&world, &findings, 600).await;
     let text = chat.list_messages().concat();
-    assert_eq!(text.matches("::find · CPU 1 → 2 cores · since 2027-01-15 08:00 UTC").count(), 40, "{text}");
+    assert_eq!(text.matches("::find · CPU 1 → 2 cores per pod · since 2027-01-15 08:00 UTC").count(), 40, "{text}");
 }
 
 #[tokio::test]

@@ -34,6 +34,7 @@ pub(super) async fn mark_service(
     let verdicts = rank_verdicts(verdicts, &known.newest_releases);
     let Some((mark, verdict)) = FirstLead::choose(service, &verdicts, &known.open_findings) else { return Ok(None) };
     let incident = if mark.is_fault { Some(Box::pin(write_finding(kinds, &mark, verdict)).await?) } else { None };
+    let incident = incident.map(|finding| Finding { scope: Some(finding.find_scope()), ..finding });
     Ok(Some(MarkedService { mark, incident }))
 }
 
@@ -67,6 +68,7 @@ pub(super) async fn write_finding(
         change: mark.change.clone(),
         chart: Some(verdict.chart.clone()),
         amount: verdict.now - verdict.before,
+        usual: Some(verdict.before),
         unit: verdict.measure.unit.clone(),
         since_ms: verdict.span.from_ms,
         is_onset_known: verdict.is_onset_known,

@@ -64,6 +64,7 @@ pub(super) async fn write_lead(kinds: &[KindProfiles<'_>], verdict: &Verdict) ->
         change: verdict.describe_change(),
         finding: String::new(),
         since_ms: verdict.is_onset_known.then_some(verdict.span.from_ms),
+        ended_ms: (!verdict.is_ongoing).then_some(verdict.span.until_ms),
         place: Box::pin(evidence.read_place()).await?,
         to,
     })

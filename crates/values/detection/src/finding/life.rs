@@ -17,6 +17,25 @@ pub struct FindingEvent {
     /// The name of the receiver for `sent` and `end_sent`, that of the alert for `alerted`, and the reason for `dismissed`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub detail: String,
+    /// For `opened`, `worsened` and `sent`, the finding's figures at that time. Later checks renew those of the finding itself.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub change: String,
+    /// For `dismissed`, when the dismissal was to end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub until_ms: Option<i64>,
+    /// For `dismissed`, whether the dismissal covered the whole service.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_of_service: bool,
+}
+
+/// A time in which a trouble showed, and after which it was over.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct EndedPeriod {
+    /// When it began.
+    pub since_ms: i64,
+    /// When it ended.
+    pub resolved_ms: i64,
 }
 
 /// What happened to a finding.

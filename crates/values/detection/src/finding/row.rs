@@ -2,16 +2,23 @@
 
 use super::{Finding, Harm};
 
+/// Says when a trouble showed: `since 14:05`, or `from 14:05 to 14:20` if it is over.
+pub fn describe_period(since: &str, end: Option<&str>) -> String {
+    end.map_or_else(|| format!("since {since}"), |end| format!("from {since} to {end}"))
+}
+
 impl Finding {
-    /// Returns the cause in one line: `releases · release_json, app.py:34 · CPU 0.58 → 1.6 cores · since 14:05`. The caller formats the
-    /// `title` and the time `since`.
-    pub fn write_row(&self, title: &str, since: &str) -> String {
+    /// Returns the cause in one line: `releases · release_json, app.py:34 · CPU 0.58 → 1.6 cores per pod · since 14:05`. The caller formats
+    /// the `title` and the times.
+    pub fn write_row(&self, title: &str, format_time: impl Fn(i64) -> String) -> String {
         let place = self.place.as_ref().map(ToString::to_string).unwrap_or_default();
         let file_and_line = place.rsplit(['/', '\\']).next().unwrap_or_default();
         let code =
             Vec::from_iter([&self.function, file_and_line].into_iter().filter(|part| !part.is_empty())).join(", ");
-        let since = format!("since {}{since}", if self.is_onset_known { "" } else { "before " });
-        let columns = [title, self.harm.map_or("", Harm::describe), &code, &self.change, &since];
+        let since = format!("{}{}", if self.is_onset_known { "" } else { "before " }, format_time(self.since_ms));
+        let period = describe_period(&since, self.resolved_ms.map(format_time).as_deref());
+        let harm = self.harm.filter(|_| self.resolved_ms.is_none());
+        let columns = [title, harm.map_or("", Harm::describe), &code, &self.change, &period];
         Vec::from_iter(columns.into_iter().filter(|column| !column.is_empty())).join(" · ")
     }
 }
@@ -24,7 +31,9 @@ mod tests {
 
     #[test]
     fn a_row_has_the_cause_first_and_no_empty_columns() {
+        let time = |minute: i64| format!("14:{minute:02}");
         let finding = Finding {
+            since_ms: 5,
             function: "release_json".to_owned(),
             place: Some(SourceFileLine { file: "/srv/app.py".to_owned(), line: 34 }),
             change: "CPU 0.580 → 1.60 cores".to_owned(),
@@ -32,13 +41,17 @@ mod tests {
             ..Finding::default()
         };
         assert_eq!(
-            finding.write_row("releases", "14:05"),
+            finding.write_row("releases", time),
             "releases · release_json, app.py:34 · CPU 0.580 → 1.60 cores · since 14:05"
         );
         let harmful = Finding { harm: Some(Harm::PileUp), ..finding };
-        assert!(harmful.write_row("releases", "14:05").starts_with("releases · harm: requests pile up · release_json"));
+        assert!(harmful.write_row("releases", time).starts_with("releases · harm: requests pile up · release_json"));
+        assert_eq!(
+            Finding { resolved_ms: Some(20), ..harmful }.write_row("releases", time),
+            "releases · release_json, app.py:34 · CPU 0.580 → 1.60 cores · from 14:05 to 14:20"
+        );
         let silence = Finding { change: "No profiles".to_owned(), ..Finding::default() };
-        assert_eq!(silence.write_row("cart", "11:00"), "cart · No profiles · since before 11:00");
+        assert_eq!(silence.write_row("cart", time), "cart · No profiles · since before 14:00");
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! Writes the texts that are added to findings and releases when a client requests them. These are the yearly costs, the summary of what
-//! was checked, and the verdict in Markdown.
+//! Writes the texts that are added to findings and releases when a client requests them. These are the yearly costs, the scope and the
+//! duration, the summary of what was checked, and the verdict in Markdown.
 
 use chrono::{DateTime, Datelike as _, Timelike as _};
 use flamelake_comparison::markup::{format_code, format_words};
@@ -9,8 +9,22 @@ use flamelake_readings::money::Prices;
 use super::{Ending, Finding, FindingScanProgress, FindingState, Release, ReleaseVerdict};
 
 impl Finding {
-    /// Fills `cost_per_year` and `cost_text`.
-    pub fn set_yearly_cost(&mut self, prices: &Prices) {
+    /// Makes a stored finding ready for a reader. Messages and answers all take this step, so they have the same words and figures.
+    pub fn present(&mut self, prices: &Prices) {
+        self.scope = Some(self.find_scope());
+        self.change = self.describe_change();
+        self.renew_duration();
+        self.set_yearly_cost(prices);
+    }
+
+    /// Whether the trouble showed at any time from `from_ms` to `until_ms`.
+    pub fn has_shown_within(&self, from_ms: i64, until_ms: i64) -> bool {
+        let earlier = self.earlier_periods.iter().map(|period| (period.since_ms, period.resolved_ms));
+        let mut periods = earlier.chain([(self.since_ms, self.resolved_ms.unwrap_or(i64::MAX))]);
+        periods.any(|(since_ms, end_ms)| since_ms <= until_ms && from_ms <= end_ms)
+    }
+
+    fn set_yearly_cost(&mut self, prices: &Prices) {
         let of_cores = prices.yearly_cost_of_cores(self.cores).filter(|_| self.cores > 0.0);
         let cost =
             of_cores.or_else(|| prices.yearly_cost_of_memory(self.memory_bytes).filter(|_| self.memory_bytes > 0.0));
@@ -20,11 +34,22 @@ impl Finding {
 }
 
 impl FindingScanProgress {
-    /// Fills `summary` and `summary_times` from the other fields.
+    /// Fills `summary`, `recency` and `summary_times` from the other fields.
     pub fn write_summary(&mut self) {
         self.summary = self.summarise();
-        let times = [self.releases_ready_ms, self.leaks_ready_ms].into_iter().flatten();
+        self.recency = self.describe_recency(format_utc_minute);
+        let times = [self.releases_ready_ms, self.leaks_ready_ms, self.until_ms].into_iter().flatten();
         self.summary_times = times.map(|at_ms| (format_utc_minute(at_ms), at_ms)).collect();
+    }
+
+    /// Says how recent each check is. An incident can be newer than `until_ms`, so that time must not stand alone.
+    pub fn describe_recency(&self, format_time: impl Fn(i64) -> String) -> String {
+        match (self.until_ms.map(format_time), self.services_for_incidents > 0) {
+            (Some(until), true) => format!("Checked for incidents every minute, and for the rest up to {until}."),
+            (Some(until), false) => format!("Checked for regressions and leaks up to {until}."),
+            (None, true) => "Checked for incidents every minute.".to_owned(),
+            (None, false) => String::new(),
+        }
     }
 
     /// Returns a few sentences on how many releases and services were checked, and why the others were not.

@@ -1,6 +1,6 @@
 //! Writes the sentences of a verdict. They give no time of day, because only the client knows the reader's time zone.
 
-use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
+use flamelake_model::DAY_MS;
 use flamelake_readings::amount::{format_aggregated_value, format_change, format_count_with_noun, format_threads};
 use flamelake_readings::topic::ProfileCategory;
 
@@ -9,6 +9,8 @@ use super::cause::Cause;
 use super::lead_kind::LeadKind;
 use super::suspicion::History;
 use super::verdict::{Baseline, Restarts, Symptom, Verdict};
+use crate::finding::CostScope;
+use crate::finding::duration::{describe_duration, format_length};
 
 /// A sentence lists this many pods, callers or services, and counts the rest.
 const NAMES_MAX: usize = 3;
@@ -39,8 +41,12 @@ impl Verdict {
         sentences.join(" ")
     }
 
-    /// Returns the column of a row that says what has changed, such as `CPU 0.580 → 1.60 cores`.
+    /// Returns the column of a row that says what has changed, such as `CPU 0.580 → 1.60 cores per pod`.
     pub fn describe_change(&self) -> String {
+        CostScope::of_incident(self.trouble_kind(), !self.pods.is_empty()).qualify_pair(&self.describe_symptom())
+    }
+
+    fn describe_symptom(&self) -> String {
         let change = format_change(self.before, self.now, &self.measure.unit);
         match self.symptom {
             Symptom::Silence => "No profiles".to_owned(),
@@ -123,12 +129,7 @@ impl Verdict {
     }
 
     fn describe_time(&self) -> String {
-        let length = format_length(self.span.length_ms());
-        match (self.is_onset_known, self.is_ongoing) {
-            (false, _) => format!("for at least {length}"),
-            (true, true) => format!("for {length} so far"),
-            (true, false) => format!("for {length}"),
-        }
+        describe_duration(self.span.length_ms(), self.is_onset_known, self.is_ongoing)
     }
 
     fn explain(&self) -> Option<&'static str> {
@@ -203,12 +204,5 @@ pub fn join_names(names: &[String]) -> String {
         [only] => only.clone(),
         [first @ .., last] if names.len() <= NAMES_MAX => format!("{} and {last}", first.join(", ")),
         _ => format!("{} and {} more", names[..NAMES_MAX].join(", "), names.len() - NAMES_MAX),
-    }
-}
-
-fn format_length(ms: i64) -> String {
-    match ms < 2 * HOUR_MS {
-        true => format_count_with_noun(ms / MINUTE_MS, "minute"),
-        false => format_count_with_noun(ms / HOUR_MS, "hour"),
     }
 }

@@ -209,4 +209,13 @@ impl Verdict {
         };
         findings.iter().find(is_same).filter(|_| self.is_ongoing && self.kind().is_fault())
     }
+
+    /// Takes the figures of the stored `incident` if both measure the same. They are up to a minute apart, but appear on one page.
+    pub fn with_figures_of(&self, incident: Option<&Finding>) -> Self {
+        let same =
+            incident.filter(|it| it.unit == self.measure.unit && it.to_trouble().is_named_alike(self.to_trouble()));
+        let figures = same.and_then(|it| Some((it.usual?, it.usual? + it.amount)));
+        let (before, now) = figures.unwrap_or((self.before, self.now));
+        Self { before, now, ..self.clone() }
+    }
 }

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use flamelake_comparison::judge::anonymous::{AnonymousFunctions, list_anonymous};
 use flamelake_comparison::judge::call_paths::{CallPaths, CostColumn};
 use flamelake_comparison::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, PERIOD_COUNT};
+use flamelake_comparison::judge::growth::CostGrowth;
 use flamelake_comparison::judge::kinds::CostHistory;
 use flamelake_comparison::judge::subject::MeasuredResource;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
@@ -51,6 +52,8 @@ pub struct CpuOutlierProcess {
     /// The expected CPU use of the process, followed by its actual CPU use. Both are in nanoseconds per second, over the last hour of
     /// `span`. The expected use is what the other processes of the same version would have needed for the same requests.
     pub rates: [f64; 2],
+    /// The same for `function` alone.
+    pub growth: CostGrowth,
 }
 
 /// Finds the processes that use clearly more CPU than others with the same version and environment. For each, it returns the most recent
@@ -184,5 +187,6 @@ fn try_process(
         timeline: group.select_profiles_in(TimeSpan::new(span.from_ms - HOUR_MS, span.until_ms)),
         sides,
         rates: [usage[1].per_process - judged.growth.actual_minus_expected(), usage[1].per_process],
+        growth: judged.growth,
     })
 }

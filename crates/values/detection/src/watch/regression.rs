@@ -18,6 +18,7 @@ use super::builds::Build;
 use super::fleet::{ProfileSelection, TimeSpan};
 use super::requests::Requests;
 use super::timeline::{SIDE_MS, Slice, Timeline, add_up, span_of};
+use crate::finding::CostScope;
 
 /// A drift is a slow, gradual growth in cost. To measure its size, the costs are averaged over this much time, both before the drift and at
 /// its end.
@@ -105,6 +106,8 @@ pub struct RegressionInEnvironment {
 pub struct RegressionImpact {
     /// The actual and the expected cost, in the profile type's unit per second. For a canary, both are projected to a full rollout.
     pub growth: CostGrowth,
+    /// The two costs, formatted for the finding's row.
+    pub change: String,
     /// A sentence that describes the regression.
     pub summary: String,
 }
@@ -125,7 +128,8 @@ impl Regression {
             self.is_still_present() && self.onset.cause == RegressionCause::Release && 0.0 < part && part < CANARY_PART;
         let growth = courses().map(|course| course.growth).fold(CostGrowth::default(), CostGrowth::plus);
         let growth = if is_projected { growth.times(1.0 / part) } else { growth };
-        let amount = format!("{} for all pods", format_rate(resource, growth.actual_minus_expected()));
+        let mut change = CostScope::AllPods.qualify(&resource.describe_change(growth.expected, growth.actual));
+        let amount = CostScope::AllPods.qualify(&format_rate(resource, growth.actual_minus_expected()));
         let detail = match self.onset.measured_function.is_empty() {
             true => growth.describe(resource, &amount),
             false => describe_indirect_growth(&amount),
@@ -136,6 +140,7 @@ impl Regression {
             function => format!("{function} {detail}"),
         };
         if is_projected {
+            change += " once it runs everywhere";
             text += &format!(" once it runs everywhere (so far it has {} of the work)", format_percent(part));
         }
         if !self.onset.other_versions.is_empty() {
@@ -148,7 +153,7 @@ impl Regression {
             RegressionCause::Drift => ", after it grew little by little",
         };
         text += &self.onset.explanation.describe(&self.function, str::to_owned);
-        RegressionImpact { growth, summary: text }
+        RegressionImpact { growth, change, summary: text }
     }
 
     /// Finds out how long the regression lasted in one environment, and what it cost there. To do so, it measures each short period (time

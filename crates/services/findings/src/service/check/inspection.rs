@@ -8,7 +8,7 @@ mod outliers;
 mod advice;
 
 use flamelake_detection::finding::{Ending, Finding, FindingKind, SelectorWithTimeRange, keep_routing_labels};
-use flamelake_detection::watch::{MeasuredResource, ProfileSelection, TimeSpan};
+use flamelake_detection::watch::{MeasuredResource, ProfileSelection, TimeSpan, USAGE_HISTORY_STEP_MS};
 use flamelake_model::{DAY_MS, HOUR_MS, StatusError};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -133,6 +133,11 @@ pub(super) fn judge_unseen(finding: &Finding, until_ms: i64) -> Option<Verdict> 
         !kind.is_incident() && finding.resolved_ms.is_none() && seen_ms.max(found_ms) + gone_after_ms < until_ms;
     // A verdict of the same check that has seen the finding makes this one outdated.
     is_gone.then(|| Verdict::Over { id: finding.id.clone(), at_ms: seen_ms, ending: Ending::PodsGone })
+}
+
+/// Whether a trouble began within the `window_ms` that a rule has read. If it shows from the start of that time, it may be far older.
+fn began_within(window_ms: i64, since_ms: i64, until_ms: i64) -> bool {
+    until_ms - since_ms < window_ms - USAGE_HISTORY_STEP_MS
 }
 
 /// Converts a selection of profiles to the type that the API returns. The selection's end time is exclusive and the API's is inclusive, so

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use flamelake_detection::finding::{
-    Dismissal, Ending, Finding, FindingEvent, FindingEventKind, FindingKind, FindingState,
+    Dismissal, EndedPeriod, Ending, Finding, FindingEvent, FindingEventKind, FindingKind, FindingState,
 };
 use flamelake_model::{DAY_MS, MINUTE_MS};
 use serde::{Deserialize, Serialize};
@@ -17,6 +17,7 @@ pub(crate) const FLAPPING_MS: i64 = 10 * MINUTE_MS;
 /// A trouble is news again at this multiple of its known size. The traffic of a day often doubles a cost.
 const MUCH_WORSE: f64 = 3.0;
 const EVENTS_MAX: usize = 50;
+const EARLIER_PERIODS_MAX: usize = 20;
 /// Stands for all receivers in the findings of 0.7.0, which had only one.
 pub(super) const EVERY_RECEIVER: &str = "*";
 
@@ -59,7 +60,7 @@ impl StoredFinding {
     pub(super) fn open(Fault { mut finding, clues }: Fault, now_ms: i64) -> Self {
         let resolved_ms = finding.resolved_ms.take();
         let mut new = Self { known_amount: finding.amount, finding, clues, ..Self::default() };
-        new.record(FindingEventKind::Opened, now_ms);
+        new.record_with_figures(FindingEventKind::Opened, now_ms);
         if let Some(at_ms) = resolved_ms {
             new.resolve(at_ms, Ending::Recovered, now_ms);
         }
@@ -95,7 +96,13 @@ impl StoredFinding {
 
     /// Replaces all that a check measures, and keeps all that has happened.
     fn take_figures(&mut self, Fault { finding: mut new, mut clues }: Fault, begins_anew: bool) {
-        let old = std::mem::take(&mut self.finding);
+        let mut old = std::mem::take(&mut self.finding);
+        // The onset moves to the return, and the history must still show the time before it.
+        if let Some(resolved_ms) = old.resolved_ms.filter(|_| begins_anew && old.since_ms < new.since_ms) {
+            old.earlier_periods
+                .push(EndedPeriod { since_ms: old.since_ms, resolved_ms: resolved_ms.min(new.since_ms) });
+            old.earlier_periods.drain(..old.earlier_periods.len().saturating_sub(EARLIER_PERIODS_MAX));
+        }
         if !begins_anew && old.since_ms < new.since_ms {
             new.since_ms = old.since_ms;
             new.is_onset_known = old.is_onset_known;
@@ -116,8 +123,8 @@ impl StoredFinding {
         if !new.kind.is_incident() && new.labels != old.labels {
             self.alerted = None;
         }
-        let Finding { id, state, resolved_ms, ending, dismissal, events, .. } = old;
-        self.finding = Finding { id, state, resolved_ms, ending, dismissal, events, ..new };
+        let Finding { id, state, resolved_ms, ending, earlier_periods, dismissal, events, .. } = old;
+        self.finding = Finding { id, state, resolved_ms, ending, earlier_periods, dismissal, events, ..new };
         self.clues = clues;
     }
 
@@ -133,7 +140,7 @@ impl StoredFinding {
         if begins_anew && self.finding.dismissal.is_none() {
             self.known_amount = self.finding.amount;
         }
-        self.record(FindingEventKind::Opened, now_ms);
+        self.record_with_figures(FindingEventKind::Opened, now_ms);
     }
 
     fn is_much_worse(&self) -> bool {
@@ -146,7 +153,7 @@ impl StoredFinding {
         self.worsenings += 1;
         self.explained_by = None;
         self.finding.dismissal.take_if(|dismissal| dismissal.service.is_none());
-        self.record(FindingEventKind::Worsened, now_ms);
+        self.record_with_figures(FindingEventKind::Worsened, now_ms);
     }
 
     /// Takes the verdict that the trouble lasts.
@@ -183,6 +190,8 @@ impl StoredFinding {
         let event = self.record(FindingEventKind::Dismissed, now_ms);
         event.by.clone_from(&dismissal.by);
         event.detail.clone_from(&dismissal.reason);
+        event.until_ms = dismissal.until_ms;
+        event.is_of_service = dismissal.service.is_some();
     }
 
     pub(super) fn restore(&mut self, by: &str, now_ms: i64) {
@@ -202,8 +211,8 @@ impl StoredFinding {
         }
     }
 
-    /// Records what a receiver has accepted.
-    pub(crate) fn note_told(&mut self, receiver: &str, told: Told) {
+    /// Records what a receiver has accepted. `change` has the figures of its message, which a check may have renewed since.
+    pub(crate) fn note_told(&mut self, receiver: &str, told: Told, change: &str) {
         let is_known = |known: Told| known.is_open == told.is_open && known.worsenings == told.worsenings;
         if self.find_told(receiver).is_some_and(is_known) {
             return;
@@ -211,7 +220,14 @@ impl StoredFinding {
         self.told.insert(receiver.to_owned(), told);
         self.is_told = true;
         let kind = if told.is_open { FindingEventKind::Sent } else { FindingEventKind::EndSent };
-        self.record(kind, told.at_ms).detail = receiver.to_owned();
+        let event = self.record(kind, told.at_ms);
+        event.detail = receiver.to_owned();
+        event.change = if told.is_open { change.to_owned() } else { String::new() };
+    }
+
+    fn record_with_figures(&mut self, kind: FindingEventKind, at_ms: i64) {
+        let change = self.finding.describe_change();
+        self.record(kind, at_ms).change = change;
     }
 
     /// Adds an event, and sets the state that follows from it.

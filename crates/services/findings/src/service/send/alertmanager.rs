@@ -161,7 +161,12 @@ impl TenantAlerts {
             let alert = Alert { row: service.write_row(tenant, stored), starts_ms: finding.found_ms, ends_ms };
             alerts.insert(list_labels(tenant, finding, &own_labels), alert);
             if known.is_none() || stored.alerted.is_none() {
-                deliveries.push(Delivery::Finding { id: finding.id.clone(), told, labels: Some(own_labels) });
+                deliveries.push(Delivery::Finding {
+                    id: finding.id.clone(),
+                    told,
+                    change: finding.describe_change(),
+                    labels: Some(own_labels),
+                });
             }
         }
         let stored_failure = document.failures.get(&receiver.title).cloned();

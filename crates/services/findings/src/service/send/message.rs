@@ -53,6 +53,7 @@ impl Entry {
             delivery: Delivery::Finding {
                 id: stored.finding.id.clone(),
                 told: news.to_told(stored, now_ms),
+                change: stored.finding.describe_change(),
                 labels: None,
             },
             news,

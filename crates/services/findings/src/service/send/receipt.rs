@@ -25,8 +25,8 @@ pub(super) struct Receipt {
 /// One line of a message, or one alert.
 #[derive(Clone, Debug)]
 pub(super) enum Delivery {
-    /// The news of a finding, with the labels of its alert.
-    Finding { id: String, told: Told, labels: Option<BTreeMap<String, String>> },
+    /// The news of a finding, with the figures that were sent and the labels of its alert.
+    Finding { id: String, told: Told, change: String, labels: Option<BTreeMap<String, String>> },
     /// The answer to the firing of one of the team's own alerts.
     Answer { id: String, has_cause: bool },
 }
@@ -62,9 +62,9 @@ impl Receipt {
 impl Delivery {
     fn note_in(&self, document: &mut FindingsDocument, receiver: &str) {
         match self {
-            Self::Finding { id, told, labels } => {
+            Self::Finding { id, told, change, labels } => {
                 let Some(stored) = document.find_mut(id) else { return };
-                stored.note_told(receiver, *told);
+                stored.note_told(receiver, *told, change);
                 // The finding may have gained harm during the request.
                 let is_current =
                     |it: &BTreeMap<String, String>| it.contains_key(HARM_LABEL) == stored.finding.harm.is_some();

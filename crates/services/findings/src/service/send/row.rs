@@ -42,13 +42,12 @@ impl FindingsService {
     }
 
     pub(super) fn write_row(&self, tenant: &TenantId, stored: &StoredFinding) -> Row {
-        let mut finding = with_short_names(&stored.finding);
-        finding.set_yearly_cost(&self.prices(tenant));
-        let Finding { title, summary, change, cost_text, since_ms, .. } = &finding;
+        let finding = with_short_names(self.present(tenant, &stored.finding));
+        let Finding { title, summary, change, cost_text, .. } = &finding;
         // A finding that an older release has stored has only a sentence.
         let line = match change.is_empty() {
             true => format!("{title}: {summary}"),
-            false => finding.write_row(title, &format_utc_minute(*since_ms)),
+            false => finding.write_row(title, format_utc_minute),
         };
         let line = if cost_text.is_empty() { line } else { format!("{line}, {cost_text}") };
         Row {
@@ -59,8 +58,7 @@ impl FindingsService {
     }
 }
 
-fn with_short_names(finding: &Finding) -> Finding {
-    let mut short = finding.clone();
+fn with_short_names(mut short: Finding) -> Finding {
     let files = short.place.iter_mut().map(|place| &mut place.file);
     for name in [&mut short.function, &mut short.title].into_iter().chain(&mut short.other_functions).chain(files) {
         let shortened = shorten(name, NAME_CHARS_MAX);

@@ -5,8 +5,8 @@ use std::cmp::Reverse;
 
 use flamelake_api::roles::QueryPriority;
 use flamelake_detection::finding::{
-    Finding, FindingEventKind, FindingKind, FindingList, FindingScanProgress, FindingState, Release, ReleaseVerdict,
-    ReleasesResponse, TroubleKind,
+    Finding, FindingEvent, FindingEventKind, FindingKind, FindingList, FindingScanProgress, FindingState, Release,
+    ReleaseVerdict, ReleasesResponse, TroubleKind,
 };
 use flamelake_detection::watch::{LeakDetectionSensitivity, RELEASE_OBSERVATION_MIN_MS, TimeSpan};
 use flamelake_model::{DAY_MS, StatusError, TenantId};
@@ -26,6 +26,10 @@ pub(crate) struct FindingFilter<'a> {
     pub(crate) state: Option<FindingState>,
     pub(crate) kind: Option<FindingKind>,
     pub(crate) service: Option<&'a str>,
+    /// Selects one finding, and those that are listed as one with it.
+    pub(crate) id: Option<&'a str>,
+    /// A time in which the trouble must have shown.
+    pub(crate) active: Option<TimeSpan>,
     pub(crate) limit: usize,
     /// Whether incidents and restarts are listed.
     pub(crate) has_incidents: bool,
@@ -43,9 +47,10 @@ fn fold_incidents(findings: &mut Vec<StoredFinding>) {
         finding.harm = finding.harm.or(harm.filter(|_| resolved_ms.is_none()));
         finding.place = finding.place.take().or(place.filter(|_| function == finding.function));
         finding.replaces.push(id);
-        finding.events.extend(
-            events.into_iter().filter(|it| matches!(it.kind, FindingEventKind::Sent | FindingEventKind::EndSent)),
-        );
+        let is_shared = |event: &FindingEvent| {
+            matches!(event.kind, FindingEventKind::Sent | FindingEventKind::EndSent | FindingEventKind::Alerted)
+        };
+        finding.events.extend(events.into_iter().filter(is_shared));
         finding.events.sort_by_key(|event| event.at_ms);
     }
 }
@@ -66,6 +71,22 @@ fn fold_advice(findings: &mut Vec<StoredFinding>) {
             Some(regression) => regression.remedy.clone_from(&advice.remedy),
             None => findings.push(stored),
         }
+    }
+}
+
+/// Joins the findings that a list shows as one. With an `id`, it keeps only that trouble, and its parts stay beside it. The link in a
+/// message names a part, and must lead to that part's own figures.
+fn fold(findings: &mut Vec<StoredFinding>, id: Option<&str>) {
+    let named = findings.iter().find(|stored| Some(&*stored.finding.id) == id);
+    let listed = named.map(|stored| stored.explained_by.as_ref().unwrap_or(&stored.finding.id).clone());
+    let is_part = |it: &&StoredFinding| listed.as_ref() == Some(it.explained_by.as_ref().unwrap_or(&it.finding.id));
+    let mut parts = Vec::from_iter(findings.iter().filter(is_part).cloned());
+    fold_incidents(findings);
+    fold_advice(findings);
+    if id.is_some() {
+        findings.retain(|stored| listed.as_ref() == Some(&stored.finding.id));
+        parts.retain(|part| findings.iter().all(|stored| stored.finding.id != part.finding.id));
+        findings.append(&mut parts);
     }
 }
 
@@ -103,17 +124,23 @@ pub(crate) fn sort_by_urgency(findings: &mut [Finding]) {
 
 impl FindingsService {
     /// Loads a tenant's findings and releases, with current prices. Leaves out expired entries, and services for which findings are
-    /// disabled.
-    async fn load_shown(&self, tenant: &TenantId) -> Result<FindingsDocument, StatusError> {
+    /// disabled. `id` is that of [`FindingFilter`].
+    async fn load_shown(&self, tenant: &TenantId, id: Option<&str>) -> Result<FindingsDocument, StatusError> {
         let limits = self.deps.limits.for_tenant(tenant);
         let prices = self.prices(tenant);
         let mut document = self.load_with_progress(tenant).await?;
         document.findings.retain(|stored| is_watched(&limits, &stored.finding.service));
         document.releases.retain(|stored| is_watched(&limits, &stored.release.service));
-        fold_incidents(&mut document.findings);
-        fold_advice(&mut document.findings);
-        document.findings.iter_mut().for_each(|stored| stored.finding.set_yearly_cost(&prices));
+        fold(&mut document.findings, id);
+        document.findings.iter_mut().for_each(|stored| stored.finding.present(&prices));
         Ok(document)
+    }
+
+    /// Returns a stored finding as its readers get it.
+    pub(crate) fn present(&self, tenant: &TenantId, stored: &Finding) -> Finding {
+        let mut finding = stored.clone();
+        finding.present(&self.prices(tenant));
+        finding
     }
 
     pub(crate) async fn list_findings(
@@ -121,7 +148,7 @@ impl FindingsService {
         tenant: &TenantId,
         filter: FindingFilter<'_>,
     ) -> Result<FindingList, StatusError> {
-        let mut document = self.load_shown(tenant).await?;
+        let mut document = self.load_shown(tenant, filter.id).await?;
         let prices = self.prices(tenant);
         let checked = self.describe_checks(tenant, &document);
         let mut notes = self.describe_failing_receivers(tenant, &document).await;
@@ -137,6 +164,7 @@ impl FindingsService {
                 && (filter.has_incidents || !finding.kind.is_incident())
                 && filter.kind.is_none_or(|kind| kind == finding.kind)
                 && filter.service.is_none_or(|service| service == finding.service)
+                && filter.active.is_none_or(|span| finding.has_shown_within(span.from_ms, span.until_ms))
         };
         let mut findings: Vec<Finding> =
             document.findings.into_iter().map(|stored| stored.finding).filter(matches).collect();
@@ -211,7 +239,7 @@ impl FindingsService {
         version: Option<&str>,
         limit: usize,
     ) -> Result<ReleasesResponse, StatusError> {
-        let document = self.load_shown(tenant).await?;
+        let document = self.load_shown(tenant, None).await?;
         let matches = |it: &&Release| {
             service.is_none_or(|name| name == it.service) && version.is_none_or(|name| name == it.version)
         };

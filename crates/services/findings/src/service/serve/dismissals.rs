@@ -39,9 +39,7 @@ impl FindingsService {
             stored.map(|stored| stored.finding.clone()).ok_or_else(|| StatusError::new(ErrorCode::NotFound, missing()))
         };
         let document = self.change_findings(tenant, |document| find(document).and_then(|_| change(document))).await?;
-        let mut finding = find(&document)?;
-        finding.set_yearly_cost(&self.prices(tenant));
-        Ok(finding)
+        Ok(self.present(tenant, &find(&document)?))
     }
 
     /// Returns a note if the service is unknown. It may be about to start, but a mistyped name would silence nothing.

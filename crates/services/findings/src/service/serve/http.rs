@@ -99,9 +99,21 @@ impl Request {
             state,
             kind: given(&self.params.kind).map(kind).transpose()?,
             service: given(&self.params.service),
+            id: None,
+            active: None,
             limit: self.limit()?,
             has_incidents: self.knows_incidents,
         })
+    }
+
+    /// Returns the filter of `GET /api/v1/findings`, which has more parameters than the lists that follow a change.
+    fn list_filter(&self, now_ms: i64) -> Result<FindingFilter<'_>, StatusError> {
+        let FindingsApiParameters { id, active_from, active_until, .. } = &self.params;
+        let active = TimeSpan {
+            from_ms: parse_time("active_from", active_from, i64::MIN, now_ms)?,
+            until_ms: parse_time("active_until", active_until, i64::MAX, now_ms)?,
+        };
+        Ok(FindingFilter { id: given(id), active: Some(active), ..self.filter()? })
     }
 
     fn dismissal(&self, caller: Caller, now_ms: i64) -> Result<Dismissal, StatusError> {
@@ -165,7 +177,8 @@ async fn findings(
     query: RawQuery,
 ) -> Result<Json<FindingList>, HttpError> {
     let request = Request::new(tenancy, &headers, query)?;
-    Ok(Json(findings.list_findings_of_all(request.listed_tenants(), request.filter()?).await?))
+    let filter = request.list_filter(findings.now_ms())?;
+    Ok(Json(findings.list_findings_of_all(request.listed_tenants(), filter).await?))
 }
 
 async fn refresh(

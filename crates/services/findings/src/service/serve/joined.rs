@@ -78,6 +78,8 @@ impl FindingsService {
             state: Some(FindingState::Open),
             kind: None,
             service: Some(service),
+            id: None,
+            active: None,
             limit: OVERVIEW_FINDINGS,
             has_incidents: true,
         };

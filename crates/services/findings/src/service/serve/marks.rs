@@ -28,7 +28,7 @@ impl StoredFindings for FindingsService {
         }
         let document = self.load_with_progress(tenant).await?;
         let Some(check) = document.find_current_check(self.now_ms()) else { return Ok(None) };
-        let mut marks = mark_incidents(&document);
+        let mut marks = mark_incidents(&document, |finding| self.present(tenant, finding));
         let is_unmarked = |note: &&FirstLead| marks.binary_search_by(|mark| mark.service.cmp(&note.service)).is_err();
         let harmless = Vec::from_iter(check.notes.iter().filter(is_unmarked).cloned());
         marks.extend(harmless);
@@ -42,13 +42,13 @@ impl StoredFindings for FindingsService {
 }
 
 /// Returns one mark for each service with open incidents, sorted by service.
-fn mark_incidents(document: &FindingsDocument) -> Vec<FirstLead> {
+fn mark_incidents(document: &FindingsDocument, present: impl Fn(&Finding) -> Finding) -> Vec<FirstLead> {
     let mut open = Vec::from_iter(document.list_incidents().filter(|it| it.finding.state == FindingState::Open));
     open.sort_by_key(|it| (&it.finding.service, Reverse(it.finding.seen_ms), it.clues.rank.unwrap_or(usize::MAX)));
     let to_mark = |incidents: &[&StoredFinding]| {
-        let Finding { service, change, function, .. } = incidents[0].finding.clone();
+        let Finding { service, change, function, .. } = present(&incidents[0].finding);
         // Profiles do not show which of two faults has caused the other.
-        let text = Vec::from_iter(incidents.iter().take(2).map(|it| it.finding.summary.as_str())).join(" ");
+        let text = Vec::from_iter(incidents.iter().take(2).map(|it| present(&it.finding).summary)).join(" ");
         FirstLead {
             service,
             tenant: None,

@@ -6,7 +6,7 @@ use flamelake_detection::watch::{MeasuredResource, ProfileSelection};
 use flamelake_model::{HOUR_MS, StatusError};
 use flamelake_readings::amount::format_aggregated_value;
 
-use super::{Inspection, to_scope};
+use super::{Inspection, began_within, to_scope};
 use crate::blocking::run_blocking;
 use crate::service::check::reader::ProfiledFleet;
 use crate::service::keep::verdict::Verdict;
@@ -49,8 +49,13 @@ impl Inspection<'_> {
             unit: "cores".to_owned(),
             cores: waste.cores,
             since_ms: hour.span.from_ms,
+            is_onset_known: began_within(HOUR_MS, hour.span.from_ms, hour.span.until_ms),
             seen_ms: hour.span.until_ms,
-            evidence: FindingEvidence { candidate: to_scope(self.service, hour), ..FindingEvidence::default() },
+            evidence: FindingEvidence {
+                candidate: to_scope(self.service, hour),
+                process_labels: profiled.fleet.distinguishing_label_names(),
+                ..FindingEvidence::default()
+            },
             waste: Some(waste.clone()),
             ..self.new_finding(FindingKind::Advice, &waste.rule, profiled)
         }

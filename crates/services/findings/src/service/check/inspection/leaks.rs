@@ -8,7 +8,7 @@ use flamelake_detection::watch::{
 use flamelake_model::{HOUR_MS, StatusError};
 use flamelake_readings::amount::format_count_with_noun;
 
-use super::{Inspection, to_scope};
+use super::{Inspection, began_within, to_scope};
 use crate::blocking::run_blocking;
 use crate::service::check::reader::ProfiledFleet;
 use crate::service::keep::document::service_key;
@@ -145,6 +145,7 @@ impl Inspection<'_> {
             unit: if is_memory { "bytes/h" } else { "goroutines/h" }.to_owned(),
             memory_bytes: if is_memory { leak.held } else { 0.0 },
             since_ms: leak.since_ms,
+            is_onset_known: began_within(LEAK_WINDOW_MS, leak.since_ms, plan.window.until_ms),
             seen_ms: plan.window.until_ms,
             evidence: FindingEvidence {
                 baseline: Some(to_scope("early", &leak.ends[0])),
@@ -183,6 +184,7 @@ impl Inspection<'_> {
                 amount: count,
                 unit: "goroutines".to_owned(),
                 since_ms: hour.span.from_ms,
+                is_onset_known: began_within(HOUR_MS, hour.span.from_ms, hour.span.until_ms),
                 seen_ms: window.until_ms,
                 evidence: FindingEvidence {
                     candidate: to_scope("late", &hour),

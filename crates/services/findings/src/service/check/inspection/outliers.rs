@@ -40,6 +40,7 @@ impl Inspection<'_> {
             timeline,
             sides,
             rates,
+            growth,
             basis,
         } = outlier;
         let RateWithUnit { value: cores, unit } = MeasuredResource::Cpu.to_display_rate(rates[1] - rates[0]);
@@ -50,7 +51,7 @@ impl Inspection<'_> {
             labels: keep_routing_labels(&labels),
             title: if process.contains(self.service) { process.clone() } else { format!("{} {process}", self.service) },
             summary: format!("uses {:.1} times the CPU of its peers, in {function}", rates[1] / rates[0]),
-            change: MeasuredResource::Cpu.describe_change(rates[0], rates[1]),
+            change: MeasuredResource::Cpu.describe_change(growth.expected, growth.actual),
             function,
             amount: cores,
             unit: unit.to_owned(),

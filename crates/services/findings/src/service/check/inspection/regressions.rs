@@ -144,10 +144,11 @@ impl Inspection<'_> {
             let total = fleet.mean_cost_rate_including_pauses(
                 TimeSpan::new(regression.since_ms, seen_ms).truncate_to_last_ms(DAY_MS),
             );
-            let RegressionImpact { growth, summary } = regression.estimate_impact(*subject, total);
+            let RegressionImpact { growth, change, summary } = regression.estimate_impact(*subject, total);
             let RateWithUnit { value: amount, unit } = subject.to_display_rate(growth.actual_minus_expected());
             finding.summary = summary;
-            finding.change = subject.describe_change(growth.expected, growth.actual);
+            finding.change = change;
+            finding.evidence.process_labels = fleet.distinguishing_label_names();
             finding.place.clone_from(&regression.onset.explanation.place);
             finding.amount = amount;
             finding.unit = unit.to_owned();
