@@ -1,8 +1,11 @@
 // A made-up fleet with one finding of each kind, and services that have none. The server finds them by itself.
 
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { generator, pprof, push } from './seed.mjs';
 
-const STEP = 600_000;
+const MINUTE = 60_000;
+const STEP = 10 * MINUTE;
 const HOUR = 3.6e6;
 /** The profiles go on for this long after the seeding. Otherwise the server would soon report every service as silent. */
 const AHEAD = HOUR;
@@ -14,6 +17,8 @@ export const SLOWER = own('pricing.applyDiscounts');
 export const LEAKING = own('store.(*Cache).remember');
 export const ODD = own('index.(*Shard).rebuild');
 export const WASTEFUL = own('routing.matchTenant');
+export const LOOPING = own('mail.retry');
+export const HOARDING = own('cart.(*Basket).keep');
 /** The server must accept old and future profiles, and store findings. */
 export const FLAGS = [
   '--validation.reject-older-than=0',
@@ -89,8 +94,63 @@ function heaps(now, random) {
   return series;
 }
 
+/** Since ten minutes, each pod of `mail` loops with one core. A rollout has meanwhile replaced its three pods with two. */
+function loop(now) {
+  const series = [];
+  for (let minute = -50; minute < AHEAD / MINUTE; minute++) {
+    const stacks = [...requests('mail')[0][1], [LOOPING, minute < -10 ? 0.01 : 1]];
+    const samples = stacks.map(([path, cores]) => ({ stack: `${SERVE};${path}`.split(';'), values: [cores * 60e9] }));
+    const profile = pprof({ types: [['cpu', 'nanoseconds']], samples, timeMs: now + minute * MINUTE, duration: 60e9 });
+    for (const pod of minute < -20 ? [1, 2, 3] : [4, 5])
+      series.push({ labels: { __name__: 'process_cpu', service_name: 'mail', pod: `mail-${pod}` }, profile });
+  }
+  return series;
+}
+
+/** Since 24 minutes, the heap of `cart-1` climbs until its container is replaced, which happens every four minutes. */
+function crashes(now) {
+  const series = [];
+  for (let minute = -60; minute < AHEAD / MINUTE; minute++) {
+    for (const pod of [1, 2]) {
+      const sick = pod === 1 ? Math.max(0, minute + 24) : 0;
+      const samples = [
+        { stack: `${SERVE};${HOARDING}`.split(';'), values: [(10 + 100 * (sick % 4)) * MIB] },
+        { stack: `${SERVE};bufio.NewReaderSize`.split(';'), values: [20 * MIB] },
+      ];
+      const container = `c${pod}-${Math.floor(sick / 4)}`;
+      const timeMs = now + minute * MINUTE;
+      series.push({
+        labels: { __name__: 'memory', service_name: 'cart', pod: `cart-${pod}`, 'container.id': container },
+        profile: pprof({ types: [['inuse_space', 'bytes']], samples, timeMs, duration: 0, period: 1 << 19 }),
+      });
+    }
+  }
+  return series;
+}
+
+/**
+ * The check that stores incidents begins three minutes after the start of a server. To spare that wait, the same detector judges on
+ * demand, and its findings become the tenant's first document (docs/formats/documents.md#findings).
+ */
+async function storeIncidents(url, folder, now) {
+  const query = new URLSearchParams({ query: '{service_name=~"mail|cart"}', from: now - HOUR, until: now });
+  const { findings } = await (await fetch(`${url}/api/v1/overview/marks?${query}`)).json();
+  const incidents = findings.map((finding, i) => ({ finding: { ...finding, id: `ab${i}` } }));
+  const states = join(folder, 'data/tenants/anonymous/findings');
+  mkdirSync(states, { recursive: true });
+  writeFileSync(
+    join(states, `${'1'.padStart(20, '0')}.json`),
+    JSON.stringify({ format: 1, writer: '1', previous: '', incidents }),
+    { flag: 'wx' },
+  );
+}
+
 /** Pushes the fleet, and has the server judge it. */
-export async function seedFindings(url, seededAt) {
+export async function seedFindings(url, seededAt, { folder }) {
+  const minute = Math.floor(seededAt / MINUTE) * MINUTE;
+  await push(url, '', [...loop(minute), ...crashes(minute)]);
+  await storeIncidents(url, folder, minute);
+
   const [now, random] = [Math.floor(seededAt / STEP) * STEP, generator(1)];
   const all = [
     ...cpu('checkout', 4, now, random, (_, ago) =>

@@ -38,7 +38,7 @@ export const SHOTS = [
     before: async (page) => {
       await page.locator('.finding.regression').getByRole('link').click();
       await page.locator('.flame-scroll canvas').first().waitFor();
-      await expectCharts(page);
+      await page.locator('.chart-legend[aria-busy=false]').waitFor({ state: 'attached' });
     },
   },
   {
@@ -50,7 +50,7 @@ export const SHOTS = [
     before: async (page) => {
       await page.locator('.finding.leak').getByRole('link').click();
       await page.locator('.flame-scroll canvas').first().waitFor();
-      await expectCharts(page);
+      await page.locator('.chart-legend[aria-busy=false]').waitFor({ state: 'attached' });
     },
   },
   {

@@ -84,7 +84,7 @@ async function launch(url, folder, flags) {
   return { end, log: () => log };
 }
 
-/** Starts a server in a temporary folder. `files` maps names to contents; flags can name them by relative path. `restart` kills it and starts it again with its data. */
+/** Starts a server in a temporary folder. `files` maps names to contents; flags can name them by relative path. `restart` kills it and starts it again with its data, and with any further flags. */
 export async function startServer({ port, flags = [], files = {} } = {}) {
   port ??= await freePort();
   const folder = mkdtempSync(join(tmpdir(), 'flamelake-e2e-'));
@@ -97,15 +97,15 @@ export async function startServer({ port, flags = [], files = {} } = {}) {
   ];
   const url = `http://127.0.0.1:${port}`;
   const remove = () => rmSync(folder, { recursive: true, force: true });
-  const start = () =>
-    launch(url, folder, [...common, ...flags]).catch((error) => {
+  const start = (further = []) =>
+    launch(url, folder, [...common, ...flags, ...further]).catch((error) => {
       remove();
       throw error;
     });
   let running = await start();
-  const restart = async () => {
+  const restart = async (further) => {
     await running.end();
-    running = await start();
+    running = await start(further);
   };
   return { url, folder, restart, log: () => running.log(), stop: () => running.end().then(remove) };
 }

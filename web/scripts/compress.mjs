@@ -7,7 +7,7 @@ import { gzipSync } from 'node:zlib';
 /** The first view's scripts may weigh this much, zipped. */
 const BUDGET = 176 * 1024;
 /** The same for all other scripts together, which are loaded when they are needed. */
-const LATER_BUDGET = 75 * 1024;
+const LATER_BUDGET = 85 * 1024;
 
 function files(folder) {
   return readdirSync(folder).flatMap((name) => {

@@ -3,7 +3,7 @@ import { perWhat, scaleDiff, type Comparison, type FunctionChange } from '../src
 import type { Reading } from '../src/data/readings';
 import { callers, leftHeavy, Builder } from '../src/flame/build';
 import { confirmedChanges, diffBuckets } from '../src/flame/color';
-import { growthOf, joinTrees } from '../src/flame/diff';
+import { joinTrees } from '../src/flame/diff';
 import { allocate, callSite, type FlameTree } from '../src/flame/tree';
 
 /** A tree of stacks such as `main;parse`, each with its own value. */
@@ -198,19 +198,6 @@ describe('the colours of a diff', () => {
   it('compare shares where a rate meets a sum', () => {
     const totals: [Reading, Reading] = [reading(10), reading(5, { measure: 'sum', value_unit: 'nanoseconds' })];
     expect(scaleDiff({ ...release, totals }, null, 'value')).toMatchObject({ scale: 'share', unit: '%' });
-  });
-});
-
-describe('late minus early', () => {
-  it('keeps the stacks that grew, and what shrank does not hide them', () => {
-    const growth = growthOf(
-      diffOf(
-        { 'main;leak': 10, 'main;buffer': 50, idle: 5 },
-        { 'main;leak': 40, 'main;buffer': 10, 'main;new': 2, idle: 5 },
-      ).tree,
-    );
-    expect(byStack(growth, (node) => growth.total[node])).toEqual({ '': 32, main: 32, 'main;leak': 30, 'main;new': 2 });
-    expect(growth.sides).toBeNull();
   });
 });
 

@@ -1,12 +1,16 @@
 // The one list of findings: what it holds, where its rows lead, and what their charts show.
 
 import { expect, test } from 'vitest';
+import { withKept } from '../src/data/dismissals';
 import { chartQueryOf } from '../src/data/finding-chart';
-import { evidenceState, findById, overviewState, type Finding, type Scope } from '../src/data/findings';
+import { evidenceState, stacksThrough, wholeQueryOf } from '../src/data/finding-page';
+import { findById, findingState, type Finding, type JudgedRelease, type Scope } from '../src/data/findings';
 import type { Mark } from '../src/data/overview';
 import { withoutStored } from '../src/data/start-findings';
 import { DEFAULTS } from '../src/data/url';
 import { timeText } from '../src/ui/finding-row';
+import { eventText } from '../src/views/finding/events';
+import { listAxisTimes, listLanes } from '../src/views/history/lanes';
 import { addHealth, type ServiceRow } from '../src/views/services/rows';
 
 const scope = (labels: string, start: number, end: number): Scope =>
@@ -18,12 +22,14 @@ function findingWith(fields: Partial<Finding>, evidence: Partial<Finding['eviden
   return { ...usual, since_ms: 2000, evidence: { ...sides, ...evidence }, ...fields } as Finding;
 }
 
-test('a computed incident is left out only if an open finding has its tenant, service and function', () => {
+test('a computed incident is left out only if a finding of that time has its tenant, service and function', () => {
   const computed = [findingWith({ id: '' })];
   const listedBeside = (fields: Partial<Finding>) => withoutStored(computed, [findingWith(fields)]).length;
   expect(listedBeside({ kind: 'leak' })).toBe(0);
+  expect(listedBeside({ state: 'dismissed' })).toBe(0);
+  expect(listedBeside({ state: 'resolved', resolved_ms: 2500 })).toBe(0);
   expect(listedBeside({ kind: 'advice' })).toBe(1);
-  const others: Partial<Finding>[] = [{ state: 'resolved' }, { tenant: 'b' }, { service: 'b' }, { function: 'b' }];
+  const others: Partial<Finding>[] = [{ resolved_ms: 1500 }, { tenant: 'b' }, { service: 'b' }, { function: 'b' }];
   expect(others.map(listedBeside)).toEqual([1, 1, 1, 1]);
 });
 
@@ -32,15 +38,81 @@ test('the link to an incident finds the finding that has replaced it', () => {
   expect(['a', 'b', 'c', 'd'].map((id) => findById(findings, id)?.id)).toEqual(['a', 'b', 'b', undefined]);
 });
 
-test('each kind leads to the view that shows it', () => {
+test('a stored finding leads to its page, and a computed one to the page of its range', () => {
+  const past = { ...DEFAULTS, tenant: '~*', from: 'now-2h', until: 'now-1h', find: 'we' };
+  expect(findingState(past, findingWith({ tenant: 'bank' }))).toMatchObject({
+    view: 'finding',
+    finding: 'a',
+    tenant: 'bank',
+  });
+  const computed = findingState(past, findingWith({ id: '', tenant: 'bank' }));
+  expect(computed).toMatchObject({ view: 'finding', tenant: 'bank', from: 'now-2h', until: 'now-1h', find: '' });
+});
+
+test('the page leads on to Compare if the finding has a baseline, and otherwise to Explore', () => {
   const stateOf = (...parts: Parameters<typeof findingWith>) => evidenceState(DEFAULTS, findingWith(...parts));
   expect(stateOf({}, { stacks: 'own' })).toMatchObject({ view: 'compare', stacks: 'own', func: 'loop' });
-  expect(stateOf({ kind: 'restarts' }, { baseline: null })).toMatchObject({ view: 'finding', finding: 'a' });
-  const silence = stateOf({ function: '' }, { baseline: null });
-  expect(silence).toMatchObject({ view: 'explore', search: '', finding: 'a' });
-  const past = { ...DEFAULTS, tenant: '~*', from: 'now-2h', until: 'now-1h', find: 'we' };
-  const computed = overviewState(past, findingWith({ id: '', tenant: 'bank' }));
-  expect(computed).toMatchObject({ view: 'overview', tenant: 'bank', from: 'now-2h', until: 'now-1h', find: '' });
+  expect(stateOf({ function: '' }, { baseline: null })).toMatchObject({ view: 'explore', search: '', finding: 'a' });
+});
+
+test('the page shows what a function calls, from before the first onset until after the end', () => {
+  const finding = findingWith({}, { stacks: 'own ignore=name:job' });
+  expect(stacksThrough(finding, 'a b')).toBe('ignore=name:job focus="name:a b"');
+  const hour = 3.6e6;
+  const periods = { earlier_periods: [{ since_ms: 10 * hour, resolved_ms: 11 * hour }], since_ms: 12 * hour };
+  const ended = findingWith({ ...periods, resolved_ms: 13 * hour }, { timeline: scope('', 11 * hour, 13 * hour) });
+  expect(wholeQueryOf(ended, 99 * hour)).toMatchObject({ start: 9 * hour, end: 14 * hour });
+});
+
+test('a dismissed row keeps its place until the server lists the finding again', () => {
+  const [a, b, c] = ['a', 'b', 'c'].map((id) => findingWith({ id }));
+  const dismissed = findingWith({ id: 'b', state: 'dismissed' });
+  const kept = [{ index: 1, finding: dismissed, answer: 'old' }];
+  expect(withKept([a, b, c], kept, 'old')).toEqual([a, dismissed, c]);
+  expect(withKept([a, c], kept, 'new')).toEqual([a, dismissed, c]);
+  expect(withKept([b, a, c], kept, 'new')).toEqual([b, a, c]);
+  expect(withKept([a, c], [{ ...kept[0], finding: b }], 'new')).toEqual([a, c]);
+});
+
+test('an event says who has dismissed what and why, and which alert has fired', () => {
+  const dismissed = { at_ms: 0, kind: 'dismissed', by: 'ann', detail: 'known', is_of_service: true } as const;
+  expect(eventText(dismissed, 0)).toBe('Service dismissed for good by ann: known');
+  expect(eventText({ at_ms: 0, kind: 'alerted', detail: 'Slow' }, 0)).toBe('Your alert Slow fired');
+  expect(eventText({ at_ms: 0, kind: 'other' }, 0)).toBe('');
+});
+
+test('the history has the findings and releases of its range, harm first, and no first version', () => {
+  const findings = [
+    findingWith({ service: 'advised', kind: 'advice', seen_ms: 2000 }),
+    findingWith({ service: 'before', since_ms: 100, resolved_ms: 900 }),
+    findingWith({ service: 'returned', since_ms: 8000, earlier_periods: [{ since_ms: 1500, resolved_ms: 1600 }] }),
+    findingWith({ service: 'harmed', harm: 'pile_up', resolved_ms: 2500 }),
+  ];
+  const release = (version: string, since: number) => ({ service: 'web', version, since_ms: since }) as JudgedRelease;
+  const lanes = listLanes(
+    findings,
+    [release('3', 7000), release('2', 3000), release('1', 1200)],
+    { start: 1000, end: 5000 },
+    9000,
+  );
+  expect(lanes.map(({ service }) => service)).toEqual(['harmed', 'returned', 'web', 'advised']);
+  expect(lanes[2].releases.map(({ version }) => version)).toEqual(['2']);
+});
+
+test('the axis of the history has a few round times in any range', () => {
+  const end = 1_800_000_123_456;
+  for (const minutes of [5, 60, 24 * 60, 30 * 24 * 60]) {
+    const times = listAxisTimes({ start: end - minutes * 60_000, end }, 5);
+    expect(times.length).toBeGreaterThanOrEqual(2);
+    expect(times.length).toBeLessThanOrEqual(5);
+    expect(times.filter((time) => time % 60_000 !== 0 || time > end)).toEqual([]);
+  }
+});
+
+test('a finding that is over says when, and not since when', () => {
+  expect(timeText(findingWith({ state: 'resolved', resolved_ms: 3000 }), 4000)).toMatch(
+    /^\d\d:\d\d to \d\d:\d\d, resolved$/,
+  );
 });
 
 test('the chart of a regression has both versions, and that of an outlier only its pod', () => {

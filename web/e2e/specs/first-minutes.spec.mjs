@@ -18,11 +18,12 @@ async function followQuickStart(page) {
   const lines = page.getByRole('region', { name: 'Lines' });
   await expect(lines.locator('td:first-child').last()).toHaveText('87');
 
-  // The comparison is per pod, and so are its lines. Together they cost what the table says of their function.
+  // The flame graph is per pod, and so are the lines. Together they cost what the graph says of their function.
   await settled(page);
   const totals = await lines.locator('tbody td:nth-child(5)').allInnerTexts();
-  const inTable = await page.locator('.table-row.marked .cell.number').nth(1).innerText();
-  expect(totals.reduce((sum, text) => sum + (parseFloat(text) || 0), 0)).toBeCloseTo(parseFloat(inTable), 1);
+  await page.getByRole('radio', { name: 'Graph' }).click();
+  const inGraph = await page.locator('.crumb-value').innerText();
+  expect(totals.reduce((sum, text) => sum + (parseFloat(text) || 0), 0)).toBeCloseTo(parseFloat(inGraph), 1);
 
   await page.getByRole('navigation', { name: 'Views' }).getByRole('link', { name: 'Services' }).click();
   const [trace] = (await page.getByRole('note').innerText()).match(/[0-9a-f]{32}/);

@@ -81,11 +81,15 @@ test('each incident has one row with its cause, and more traffic is only a note'
   await expectAccessible(page, 'incidents');
 });
 
-test('an incident of a past range opens the overview of that range, which has the same row', async ({ open }) => {
+test('an incident of a past range has a page for that range, and the overview has the same row', async ({ open }) => {
   const page = await open('from=now-45m&until=now-2m');
   const row = findingOf(page, 'looping');
   const change = await row.locator('.finding-change').innerText();
   await row.getByRole('link').click();
+  await expect(page.locator('.finding-figures')).toHaveText(change);
+  await expect(page.locator('.finding-state')).toContainText(/^Not stored.*, as of /);
+  await expect(page.getByRole('button', { name: /^Dismiss/ })).toHaveCount(0);
+  await page.getByRole('link', { name: 'Overview' }).click();
   await settled(page, '.overview');
   expect(['view', 'from', 'until'].map((name) => state(page).get(name))).toEqual(['overview', 'now-45m', 'now-2m']);
   await expect(page.locator('.finding-change')).toHaveText([change]);

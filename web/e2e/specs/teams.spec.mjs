@@ -43,7 +43,7 @@ test('each service has its tenant, its own cost and its own findings', async ({ 
   await expect(page.getByRole('status').filter({ hasText: 'together' })).toContainText('10.9');
   await expectAccessible(page, 'teams');
   await page.getByRole('link', { name: /^web ns-bank.*retryLoop/ }).click();
-  await expect(page.getByRole('region', { name: 'What stands out' })).toContainText('retryLoop');
+  await expect(page.getByRole('region', { name: 'Finding', exact: true })).toContainText('retryLoop');
   expect(state(page).get('tenant')).toBe('ns-bank');
   await page.getByRole('navigation', { name: 'Views' }).getByRole('link', { name: 'Services' }).click();
   await expect.poll(() => state(page).get('tenant')).toBe('~ns-*');

@@ -1,12 +1,10 @@
-// The client of `/api/v1/findings` and `/api/v1/releases`, and the address of a finding's evidence.
+// The client of `/api/v1/findings` and `/api/v1/releases`, and the addresses to which their entries lead.
 
-import { get, postJson, type Call } from './api';
+import { get, type Call } from './api';
 import { formatMatcher, parseMatchers } from './selector';
-import { usePage } from './state';
-import { fixedRange } from './time';
+import { fixedRange, timeText, type Instants } from './time';
 import { DEFAULTS, enterTenant, type Side, type State, type TenantChoice } from './url';
-import { useQuery, type QueryState } from './use-query';
-import type { Evidence, Finding, FindingList, ReleaseList, Scope, Verdict } from './wire';
+import type { Evidence, Finding, FindingList, Release, ReleaseList, Scope, Verdict } from './wire';
 
 export type { Evidence, Finding, FindingList, Release as JudgedRelease, Scope, Verdict } from './wire';
 
@@ -16,25 +14,16 @@ export const VERDICTS: Record<Verdict, string> = {
   fail: 'Regression',
   not_judged: 'Not judged',
 };
-/** A tenant keeps at most this many findings, and as many releases. */
+/** A list has at most this many findings, the most urgent ones. A tenant keeps as many releases. */
 const LIMIT = '2000';
 
-/** Lists open findings, or all. An empty service means all services, and null runs no query. */
-export function useFindings(which: 'open' | 'all' | null, service = ''): QueryState<FindingList> {
-  const { tenant } = usePage().state;
-  return useFindingsOf(tenant, which, service);
+/** Lists the findings in a state. With a range, it lists only those that have shown `within` it. */
+export function findingsOf(state: Finding['state'] | 'all', within: Instants | null, call: Call): Promise<FindingList> {
+  const times = within && { active_from: timeText(within.start), active_until: timeText(within.end) };
+  return get('api/v1/findings', { state, ...times, limit: LIMIT }, call);
 }
 
-/** Like `useFindings`, outside of a page. */
-export const useFindingsOf = (tenant: string, which: 'open' | 'all' | null, service = ''): QueryState<FindingList> =>
-  useQuery('the findings', which && `findings|${tenant}|${which}|${service}`, (signal) =>
-    get<FindingList>('api/v1/findings', { state: which ?? '', service, limit: LIMIT }, { tenant, signal }),
-  );
-
 export const releasesOf = (call: Call): Promise<ReleaseList> => get('api/v1/releases', { limit: LIMIT }, call);
-
-export const setDismissed = (id: string, isDismissed: boolean, call: Call): Promise<Finding> =>
-  postJson(`api/v1/findings/${isDismissed ? 'dismiss' : 'restore'}?${new URLSearchParams({ id })}`, {}, call);
 
 /** Whether something is wrong now. Advice is about a cost that the service has always had. */
 export const isFault = ({ kind, state }: Finding): boolean => state === 'open' && kind !== 'advice';
@@ -51,7 +40,7 @@ export const findById = (findings: Finding[] | undefined, id: string): Finding |
 export const rangeOf = ({ from_ms: start, until_ms: end }: Scope) => ({ start, end });
 
 /** The matchers of a scope without its service, which has a place of its own in the address. */
-function filterOf({ selector }: Scope): string {
+export function filterOf({ selector }: Scope): string {
   const parsed = parseMatchers(selector);
   return 'matchers' in parsed
     ? parsed.matchers
@@ -92,29 +81,17 @@ export function comparisonState(
 }
 
 /**
- * Whether the evidence is a line for each process, which has a view of its own. Goroutines that the runtime has found to
- * be leaked need no earlier time to compare with.
+ * The address of a finding's page. An incident without an id was computed for the selected range. It is not stored, so
+ * its service and that range name it.
  */
-export const isOfProcesses = ({ kind, evidence }: Finding): boolean =>
-  kind === 'restarts' || (kind === 'leak' && evidence.baseline !== null);
-
-/** The address of a finding's evidence, in which its function is marked. */
-export function evidenceState(listed: TenantChoice, finding: Finding): State {
-  const { id, service, profile_type: type, evidence } = finding;
-  const place = enterTenant(listed, finding.tenant);
-  const own = { finding: id, func: finding.function, stacks: evidence.stacks ?? '' };
-  if (isOfProcesses(finding)) return { ...DEFAULTS, ...place, service, view: 'finding', ...own };
-  if (evidence.baseline) return { ...comparisonState(place, service, type, evidence), ...own };
-  const { candidate } = evidence;
-  const range = fixedRange(rangeOf(candidate));
-  const explore = { ...DEFAULTS, ...place, service, type, filter: filterOf(candidate), ...range, ...own };
-  if (finding.kind === 'incident') return explore;
-  // The code that causes the waste is among the callers of the function that the rule matched.
-  return { ...explore, sort: 'total', search: `"${finding.waste?.function ?? finding.function}"` };
+export function findingState(state: State, { id, tenant, service }: Finding): State {
+  const { from, until } = id ? DEFAULTS : state;
+  return { ...DEFAULTS, ...enterTenant(state, tenant), view: 'finding', service, finding: id, from, until };
 }
 
-/** The address of the overview of a finding's service, for the range that the user has selected. */
-export function overviewState(state: State, { tenant, service }: Finding): State {
-  const { from, until } = state;
-  return { ...DEFAULTS, ...enterTenant(state, tenant), view: 'overview', service, from, until };
+/** The address of a release's regression, or else of its comparison. It is null if the release was not compared. */
+export function releaseState(state: State, release: Release): State | null {
+  const { tenant, service, finding, evidence, profile_types: types } = release;
+  if (finding) return findingState(state, finding);
+  return evidence && comparisonState(enterTenant(state, tenant), service, types[0] ?? '', evidence);
 }

@@ -2,7 +2,7 @@
 // one in the past, the server also computes incidents on demand and returns them with the marks.
 
 import { useMemo } from 'react';
-import { harmOf, isFault, useFindingsOf, type Finding } from './findings';
+import { findingsOf, harmOf, type Finding } from './findings';
 import { marksOf } from './overview';
 import type { Instants } from './time';
 import type { State } from './url';
@@ -15,11 +15,14 @@ const NO_ROUTE = ['404', 'not_found', 'unimplemented'];
 
 const causeOf = ({ tenant, service, function: name }: Finding) => JSON.stringify([tenant ?? '', service, name]);
 
-/** Returns the computed incidents whose cause no open stored finding has. Advice explains no incident. */
+/** Returns the computed incidents whose cause no stored finding had at the time. Advice explains no incident. */
 export function withoutStored(computed: Finding[], stored: Finding[]): Finding[] {
-  const open = stored.filter(isFault);
-  const causes = new Set(open.map(causeOf));
-  return computed.filter((finding) => !causes.has(causeOf(finding)));
+  const covers = (incident: Finding) => (finding: Finding) =>
+    finding.service === incident.service &&
+    finding.kind !== 'advice' &&
+    causeOf(finding) === causeOf(incident) &&
+    (finding.resolved_ms ?? Infinity) >= incident.since_ms;
+  return computed.filter((incident) => !stored.some(covers(incident)));
 }
 
 /** Says why a query has left the list incomplete. Returns no entry if it has not. */
@@ -33,18 +36,29 @@ const isWaiting = (query: QueryState<unknown>) => query.stale && !hasFailed(quer
 
 /** With a `range` of null, it loads nothing. */
 export function useStartFindings({ tenant, findings: which }: State, range: Instants | null) {
-  const stored = useFindingsOf(tenant, range && (which === 'all' ? 'all' : 'open'));
+  const within = which === 'all' ? range : null;
+  const stored = useQuery('the findings', range && `findings|${tenant}|${within?.start}|${within?.end}`, (signal) =>
+    findingsOf(within ? 'all' : 'open', within, { tenant, signal }),
+  );
   const marks = useQuery('the incidents', range && `marks|${tenant}|${range.start}|${range.end}`, (signal) =>
     marksOf(range!, { tenant, signal }),
   );
   // After a failure, the data is that of an earlier query.
   const list = hasFailed(stored) ? undefined : stored.data;
   const markList = hasFailed(marks) ? undefined : marks.data;
+  // The server computes incidents without regard to dismissals, and the list of open findings lacks the dismissed ones.
+  const needsDismissed = !within && Boolean(markList?.findings?.length);
+  const dismissed = useQuery('the findings', needsDismissed ? `dismissed|${tenant}` : null, (signal) =>
+    findingsOf('dismissed', null, { tenant, signal }),
+  );
   const { all, total } = useMemo(() => {
-    const computed = withoutStored(markList?.findings ?? [], list?.findings ?? []);
+    const isHeard = ({ service, tenant: owner }: Finding) =>
+      !list?.dismissals?.some((each) => each.service === service && each.tenant === owner);
+    const known = [...(list?.findings ?? []), ...(dismissed.data?.findings ?? [])];
+    const computed = withoutStored(markList?.findings ?? [], known).filter(isHeard);
     const all = [...computed, ...(list?.findings ?? [])].sort((a, b) => Number(!harmOf(a)) - Number(!harmOf(b)));
     return { all, total: computed.length + (list?.total ?? 0) };
-  }, [list, markList]);
+  }, [list, markList, dismissed.data]);
   return {
     /** Harm, then the computed incidents, and then the stored findings. */
     all,
@@ -53,7 +67,7 @@ export function useStartFindings({ tenant, findings: which }: State, range: Inst
     list,
     markList,
     /** Whether the answer for the present address is still to come. */
-    isStale: isWaiting(stored) || isWaiting(marks),
+    isStale: [stored, marks, dismissed].some(isWaiting),
     /** Whether both queries have ended at least once. */
     isAnswered: [stored, marks].every((query) => query.data !== undefined || hasFailed(query)),
     problems: [

@@ -115,7 +115,7 @@ export interface State {
   rank: 'functions' | 'packages';
   /** What the start page lists above the services. */
   findings: 'open' | 'all' | 'releases';
-  /** The id of the finding whose evidence is shown. */
+  /** The id of the finding whose page or evidence is shown. */
   finding: string;
   /** The labels of one of the team's own alerts, which the start page explains: `pod=cart-0,namespace=shop`. */
   alert: string;

@@ -283,6 +283,7 @@ export interface components {
         };
         /** @description What the server has checked so far. It shows whether an empty list of findings means "no problems" or "not checked yet". */
         Checked: {
+            recency: string;
             /** @description Whether the background checks for findings are enabled for the tenant. */
             enabled: boolean;
             /**
@@ -809,6 +810,8 @@ export interface components {
         };
         /** @description A problem that the server has found in the profiles of one service. */
         Finding: {
+            scope?: 'per_pod' | 'all_pods';
+            earlier_periods?: {since_ms: number; resolved_ms: number}[];
             /**
              * Format: double
              * @description The additional cost in `unit`.
@@ -931,6 +934,7 @@ export interface components {
         };
         /** @description One step in the life of a finding. */
         FindingEvent: {
+ change?: string; until_ms?: number; is_of_service?: boolean;
             /**
              * Format: int64
              * @description When it happened.
@@ -1346,6 +1350,7 @@ export interface components {
         };
         /** @description A hint for the user to investigate: a notable change in a service's cost, or a place where the service spends time waiting. */
         Lead: {
+ ended_ms?: number;
             /** @description The measurement before and now, formatted for display, such as `CPU 0.580 → 1.60 cores`. It can be empty. */
             change: string;
             /** @description The id of the open incident that reports the same problem, if there is one. */

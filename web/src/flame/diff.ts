@@ -67,21 +67,6 @@ export function joinTrees(left: FlameTree, right: FlameTree): FlameTree {
   return builder.finish();
 }
 
-/** The right side minus the left one, as a plain graph of the stacks that grew. */
-export function growthOf(diff: FlameTree): FlameTree {
-  const { leftSelf, rightSelf } = diff.sides!;
-  const own = rightSelf.map((value, node) => Math.max(0, value - leftSelf[node]));
-  const total = sumUp(diff, own);
-  const builder = new Builder(diff.names, allocate(diff.names, [1], false), diff.name[0]);
-  const placed = new Int32Array(own.length);
-  for (let node = 1; node < own.length; node++) {
-    if (!(total[node] > 0)) continue;
-    placed[node] = builder.child(placed[diff.parent[node]], diff.name[node]);
-    builder.addValue(placed[node], own[node], 0);
-  }
-  return builder.finish();
-}
-
 /**
  * The same diff, in which only these functions and their callers have a colour.
  *

@@ -6,11 +6,11 @@ import { usePage } from '../data/state';
 import { useQuery } from '../data/use-query';
 import type { Theme } from '../flame/color';
 import { barred } from '../ui/access';
+import { Skeleton } from '../ui/graph-state';
 import { ObstacleNotice } from '../ui/link-notice';
 import { loadedOnUse } from '../ui/loaded-on-use';
 import { Notice } from '../ui/notice';
 import { Explore } from '../views/explore';
-import { FindingBanner } from '../views/finding-banner';
 import { Findings } from '../views/findings';
 import { Services } from '../views/services';
 import { EmptyRange, MissingType, SilentService } from './missing-profiles';
@@ -21,7 +21,8 @@ import type { Scope } from './use-scope';
 // Few visits begin with these views, so the first view does not load them.
 const Compare = loadedOnUse(async () => (await import('../views/compare')).Compare);
 const Files = loadedOnUse(async () => (await import('../views/files')).Files);
-const FindingView = loadedOnUse(async () => (await import('../views/evidence')).FindingView);
+const FindingPage = loadedOnUse(async () => (await import('../views/finding')).FindingPage, <Skeleton />);
+const FindingBanner = loadedOnUse(async () => (await import('../views/finding-banner')).FindingBanner);
 const AlertAnswer = loadedOnUse(async () => (await import('../views/alert-answer')).AlertAnswer);
 const Functions = loadedOnUse(async () => (await import('../views/functions')).Functions);
 const Heatmap = loadedOnUse(async () => (await import('../views/heatmap')).Heatmap);
@@ -49,8 +50,8 @@ export function MainView({ scope, theme, upload }: Props) {
       return <Files theme={theme} upload={upload} barred={barred} />;
     case 'finding':
       return (
-        <main {...main} className="evidence">
-          <FindingView theme={theme} />
+        <main {...main} className="finding-page">
+          <FindingPage theme={theme} />
         </main>
       );
     case 'usage':
@@ -83,10 +84,11 @@ export function MainView({ scope, theme, upload }: Props) {
 }
 
 /** Shows the list of findings above the services, or the finding whose evidence is open. */
-function FindingsAbove({ scope: { obstacle, refused, request, isList, known, findings } }: { scope: Scope }) {
+function FindingsAbove({ scope: { obstacle, refused, request, isList, known, findings, range } }: { scope: Scope }) {
+  const { state } = usePage();
   if (obstacle || refused || request) return null;
-  if (!isList) return <FindingBanner />;
-  return known.data?.length || findings.total ? <Findings findings={findings} /> : null;
+  if (!isList) return state.finding ? <FindingBanner /> : null;
+  return known.data?.length || findings.total ? <Findings findings={findings} range={range} /> : null;
 }
 
 function ViewOrNotice({ scope, theme, upload }: Props) {

@@ -4,13 +4,18 @@
 import type { ReactNode } from 'react';
 import type { Harm } from '../data/findings';
 import type { Place } from '../data/readings';
+import { momentText } from '../data/time';
 import type { State } from '../data/url';
 import { shortName, withoutArguments } from '../flame/draw';
 import { fileLine } from './name';
 import { StateLink } from './state-link';
 
 /** The words of the badge, so that colour is not the only sign of harm. */
-const HARMS: Record<Harm, string> = { restarts: 'Restarts', pile_up: 'Pile-up', exhaustion: 'Exhaustion' };
+export const HARMS: Record<Harm, string> = { restarts: 'Restarts', pile_up: 'Pile-up', exhaustion: 'Exhaustion' };
+
+/** Says when a trouble has shown: `since 14:05`, or `14:05 to 14:20` if it has an `end`. */
+export const periodText = (since: string, end: number | null | undefined, now: number): string =>
+  end ? `${since} to ${momentText(end, now)}` : `since ${since}`;
 
 export interface Cause {
   /** The word in the badge, such as `Leak`. */
@@ -33,8 +38,8 @@ export interface Cause {
 
 interface Props {
   cause: Cause;
-  /** Where the row leads. Above its evidence, it leads nowhere. */
-  to?: State;
+  /** Where the row leads. */
+  to: State;
   className: string;
   /** A button at the end of the row. */
   action?: ReactNode;
@@ -43,17 +48,12 @@ interface Props {
 }
 
 export function CauseRow({ cause, to, className, action, children }: Props) {
-  const cells = <Cells cause={cause} />;
   return (
     <li className={`finding ${className}${cause.harm ? ' harm' : ''}`}>
       <span className={cause.isFault ? 'badge fault' : 'badge'}>{cause.harm ? HARMS[cause.harm] : cause.kind}</span>
-      {to ? (
-        <StateLink to={to} className="finding-cells">
-          {cells}
-        </StateLink>
-      ) : (
-        <div className="finding-cells">{cells}</div>
-      )}
+      <StateLink to={to} className="finding-cells">
+        <Cells cause={cause} />
+      </StateLink>
       <span className="finding-action">{action}</span>
       {children && <div className="finding-details">{children}</div>}
     </li>

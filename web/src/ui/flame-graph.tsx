@@ -45,6 +45,8 @@ interface Props extends Picture {
   onSandwich?: (name: string) => void;
   /** Returns further entries for the menu of a node. */
   menuOf?: (node: number) => MenuItem[];
+  /** If it is set, the graph scrolls so that only this many callers are above the focused frame. */
+  callerRows?: number;
   ref?: Ref<FlameHandle>;
 }
 
@@ -86,6 +88,11 @@ function useControls(props: Props) {
     () => scrollToLevel(scroller.current, tree, focused, orientation, FOCUS_MARGIN),
     [scroller, tree, focused, orientation],
   );
+  const { callerRows } = props;
+  useLayoutEffect(() => {
+    if (scroller.current && callerRows !== undefined && orientation === 'icicle')
+      scroller.current.scrollTop = (tree.depth[focused] - callerRows) * ROW_HEIGHT;
+  }, [scroller, tree, focused, orientation, callerRows]);
   // The nodes of another tree have other numbers.
   useEffect(() => {
     setSelected(-1);

@@ -3,6 +3,17 @@
 import type { QueryState } from '../data/use-query';
 import { Notice } from './notice';
 
+/** Stands for a result that is still loading. */
+export function Skeleton() {
+  return (
+    <div className="skeleton" aria-hidden="true">
+      {[96, 88, 71, 54, 32].map((width) => (
+        <i key={width} style={{ width: `${width}%` }} />
+      ))}
+    </div>
+  );
+}
+
 /** Shows the result of a query, and says why it is missing or outdated. */
 export function GraphState<T>({ query, children }: { query: QueryState<T>; children: React.ReactNode }) {
   const before = query.data !== undefined;
@@ -17,14 +28,7 @@ export function GraphState<T>({ query, children }: { query: QueryState<T>; child
       The query was stopped before it was answered.{kept}
     </Notice>
   ) : null;
-  if (!before && query.loading)
-    return (
-      <div className="skeleton" aria-hidden="true">
-        {[96, 88, 71, 54, 32].map((width) => (
-          <i key={width} style={{ width: `${width}%` }} />
-        ))}
-      </div>
-    );
+  if (!before && query.loading) return <Skeleton />;
   return (
     <>
       {problem}

@@ -16,7 +16,7 @@ import { usePage } from '../data/state';
 import { momentText, resolve, type Instants } from '../data/time';
 import { readingColumn } from '../data/units';
 import type { State } from '../data/url';
-import { CauseRow, type Cause } from './cause-row';
+import { CauseRow, periodText, type Cause } from './cause-row';
 import { fileLine, Name } from './name';
 import { Sentence } from './sentence';
 import { SmallChart } from './small-chart';
@@ -70,24 +70,24 @@ interface LeadProps {
 export function LeadRow({ lead, series, isToldElsewhere = false }: LeadProps) {
   const { state, now } = usePage();
   const range = useRange();
-  const { kind, change, text, place, to, since_ms: since } = lead;
+  const { kind, change, text, place, to, since_ms: since, ended_ms: ended } = lead;
   const isFault = !isHarmless(lead);
-  const period = isFault && since ? { start: since, end: to.until_ms } : undefined;
+  const period = isFault && since ? { start: since, end: ended ?? to.until_ms } : undefined;
   const cause: Cause = {
     kind: LEADS[kind] ?? kind,
-    isFault,
+    isFault: isFault && !ended,
     harm: lead.harm,
     service: to.service,
     qualifiers: [listLabelValues(to.labels)],
     function: to.function,
     place,
     change: change || text,
-    time: since ? `${kind === 'spike' ? 'at' : 'since'} ${momentText(since, now)}` : '',
+    time: since ? periodText(momentText(since, now), ended, now) : '',
     chart: series && <SmallChart series={series} fault={period} />,
   };
   const hasDetails = Boolean(change) && !isToldElsewhere;
   return (
-    <CauseRow cause={cause} to={destinationState(to, state, range)} className="open">
+    <CauseRow cause={cause} to={destinationState(to, state, range)} className={ended ? 'resolved' : 'open'}>
       {hasDetails && (
         <p className="muted">
           <Sentence text={text} name={to.function} />

@@ -1,28 +1,15 @@
 // Shows one release with its verdict as a row in a list of findings.
 
-import { comparisonState, evidenceState, VERDICTS, type JudgedRelease } from '../data/findings';
+import { releaseState, VERDICTS, type JudgedRelease } from '../data/findings';
 import { usePage } from '../data/state';
 import { momentText } from '../data/time';
-import { enterTenant } from '../data/url';
 import { Sentence } from './sentence';
 import { StateLink } from './state-link';
 
 export function ReleaseRow({ release }: { release: JudgedRelease }) {
-  const {
-    tenant,
-    service,
-    version,
-    since_ms: since,
-    verdict,
-    reason,
-    profile_types: types,
-    evidence,
-    finding,
-  } = release;
+  const { tenant, service, version, since_ms: since, verdict, reason, finding } = release;
   const { state, now } = usePage();
-  const to = finding
-    ? evidenceState(state, finding)
-    : evidence && comparisonState(enterTenant(state, tenant), service, types[0] ?? '', evidence);
+  const to = releaseState(state, release);
   const cells = (
     <>
       <span className="finding-service">

@@ -16,6 +16,16 @@ export interface Actions {
 const click = (id: string) => document.getElementById(id)?.click();
 const focus = (selector: string) => document.querySelector<HTMLElement>(selector)?.focus();
 
+/** Moves the focus through the rows of a list of findings. Each is a link, so Enter opens it. */
+function focusRow(by: 1 | -1): void {
+  const rows = [
+    ...document.querySelectorAll<HTMLElement>('.findings :is(a.finding-cells, a.history-row, .more-values)'),
+  ];
+  // The focus can also be on the button beside a row's link.
+  const at = rows.findIndex((row) => (row.tagName === 'A' ? row.parentElement! : row).contains(document.activeElement));
+  rows[at < 0 ? 0 : at + by]?.focus();
+}
+
 export function useShortcuts(actions: Actions): void {
   const latest = useRef(actions);
   latest.current = actions;
@@ -28,6 +38,8 @@ export function useShortcuts(actions: Actions): void {
       v: () => click('values'),
       r: () => click('time'),
       g: () => focus('.flame-scroll'),
+      j: () => focusRow(1),
+      k: () => focusRow(-1),
       '0': () => latest.current.show('services'),
       o: () => latest.current.show('overview'),
       '1': () => latest.current.show('explore'),

@@ -10,10 +10,12 @@ import { formatValue } from '../data/units';
 import type { Theme } from '../flame/color';
 import { axisCaption } from './axis';
 import { BackdropLegend } from './chart-backdrop';
+import type { Band } from './time-chart/bands';
 import { stack, table, type Line, type Mark } from './time-chart/columns';
 import { FEW, optionsOf, STRIP, type Design, type Live } from './time-chart/options';
 
 export { lineColor } from './time-chart/colors';
+export type { Band } from './time-chart/bands';
 export type { Line } from './time-chart/columns';
 
 interface Props {
@@ -43,6 +45,7 @@ interface Props {
   /** The line of a week earlier, and releases. */
   backdrop?: Backdrop;
   marks?: readonly Mark[];
+  bands?: readonly Band[];
 }
 
 export const LINES_MAX = 41;
@@ -58,7 +61,7 @@ function usePlot(
   lit: ReadonlySet<number> | null,
 ): void {
   const { lines, unit, range, theme, zone, height, color, stacked, top } = design;
-  const { values, unfinished, earlier, versions, marks } = live;
+  const { values, unfinished, earlier, versions, marks, bands } = live;
   const latest = useRef(live);
   latest.current = live;
   const plot = useRef<uPlot | null>(null);
@@ -81,7 +84,7 @@ function usePlot(
     // eslint-disable-next-line react-hooks/exhaustive-deps -- the next effect passes on new data
   }, [theme, unit, height, shape, range.start, range.end, color]);
 
-  useEffect(() => plot.current?.setData(data), [data, unfinished, earlier, versions, marks]);
+  useEffect(() => plot.current?.setData(data), [data, unfinished, earlier, versions, marks, bands]);
   useEffect(() => {
     plot.current?.series.forEach((each, i) => {
       if (i > 0) each.alpha = !lit || lit.has(i - 1) ? 1 : DIM;
@@ -102,7 +105,7 @@ function rangeAfterKey(key: string, { start, end }: Instants): Instants | undefi
 }
 
 export function TimeChart(props: Props) {
-  const { lines, unit, range, step, theme, height, color, brush, backdrop, marks } = props;
+  const { lines, unit, range, step, theme, height, color, brush, backdrop, marks, bands } = props;
   const { stacked = false, top = 0, unfinished = null } = props;
   const zone = useSetting('zone');
   // A sum of a week earlier does not belong on an axis of rates.
@@ -113,7 +116,7 @@ export function TimeChart(props: Props) {
   const values = useMemo(() => table(shown, { start, end }, step), [shown, start, end, step]);
   const host = useRef<HTMLDivElement>(null);
   const design = { lines: shown, unit, range, theme, zone, height, color, stacked, top };
-  usePlot(host, design, { values, brush, earlier, versions, unfinished, marks }, props.lit ?? null);
+  usePlot(host, design, { values, brush, earlier, versions, unfinished, marks, bands }, props.lit ?? null);
 
   const onKeyDown = (event: KeyboardEvent) => {
     const next = rangeAfterKey(event.key, range);

@@ -1,24 +1,16 @@
-// Shows a finding above the view of its evidence.
+// Shows a finding above Compare or Explore, as a row that leads back to its page.
 
-import { findById, useFindings, type Finding, type FindingList } from '../data/findings';
-import { usePage } from '../data/state';
+import { useFinding } from '../data/finding-page';
 import { FindingRow } from '../ui/finding-row';
 
-/** Shows the finding that the address names, if there is one. */
 export function FindingBanner() {
-  const { state } = usePage();
-  const { data } = useFindings(state.finding ? 'all' : null, state.service);
-  const finding = findById(data?.findings, state.finding);
-  return data && finding ? <Banner finding={finding} list={data} /> : null;
-}
-
-export function Banner({ finding, list }: { finding: Finding; list: FindingList }) {
+  const finding = useFinding().data?.finding;
+  if (!finding) return null;
   return (
     <section className="card finding-banner" aria-label="Finding">
       <ul className="finding-list">
-        <FindingRow finding={finding} isEvidence />
+        <FindingRow finding={finding} />
       </ul>
-      {finding.cost_text && <p className="price-note">{list.price_note}</p>}
     </section>
   );
 }

@@ -1,19 +1,24 @@
 // The one list of what is wrong, at the top of the start page. If it is empty, one line says what was checked.
 
 import { useState, type ReactNode } from 'react';
+import { dismissalText, reasonText, useDismissals, useKeptRows, type OnChange } from '../data/dismissals';
 import { filterNames } from '../data/filter';
 import { harmOf, releasesOf, type Finding, type FindingList } from '../data/findings';
 import type { StartFindings } from '../data/start-findings';
 import { usePage } from '../data/state';
-import { momentText } from '../data/time';
+import { momentText, type Instants } from '../data/time';
 import { formatCount } from '../data/units';
 import { useQuery } from '../data/use-query';
+import type { Dismissal } from '../data/wire';
 import { CauseRow, type Cause } from '../ui/cause-row';
 import { FindingRow } from '../ui/finding-row';
+import { loadedOnUse } from '../ui/loaded-on-use';
 import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
 import { ReleaseRow } from '../ui/release-row';
 import { Segmented } from '../ui/segmented';
+
+const History = loadedOnUse(async () => (await import('./history')).History);
 
 /** How many rows are shown at first, which leaves room for the services. The next constant is how many a click adds. */
 const FIRST = 8;
@@ -32,40 +37,77 @@ function countText(count: number, plural: string, search: string): string {
   return `${formatCount(count)} ${count === 1 ? plural.slice(0, -1) : plural}.`;
 }
 
-export function Findings({ findings }: { findings: StartFindings }) {
-  const { state } = usePage();
-  return state.findings === 'releases' ? <Releases /> : <FindingRows findings={findings} />;
+interface Props {
+  findings: StartFindings;
+  range: Instants;
 }
 
-function FindingRows({ findings }: { findings: StartFindings }) {
+export function Findings(props: Props) {
+  const { state } = usePage();
+  return state.findings === 'releases' ? <Releases /> : <FindingRows key={state.tenant} {...props} />;
+}
+
+function FindingRows({ findings, range }: Props) {
   const { state, now } = usePage();
   const { list, markList, problems } = findings;
   const search = state.find.trim();
-  const what = state.findings === 'all' ? 'findings' : 'open findings';
-  const listed = filterRows(findings.all, search);
-  const isFolded = (finding: Finding) => Boolean(finding.is_part_of_stall) && !search && state.findings === 'open';
+  const isHistory = state.findings === 'all';
+  const what = isHistory ? 'findings' : 'open findings';
+  const releases = useReleases(isHistory);
+  const found = filterRows(findings.all, search);
+  const [withDismissed, keep] = useKeptRows(findings.all, list);
+  const listed = filterRows(withDismissed, search);
+  const isFolded = (finding: Finding) => Boolean(finding.is_part_of_stall) && !search;
   const stalled = listed.filter(isFolded);
   const rows = listed
     .filter((finding) => !isFolded(finding))
-    .map((finding, i) => <FindingRow key={`${finding.tenant} ${finding.id || i}`} finding={finding} />);
+    .map((finding, i) => <FindingRow key={`${finding.tenant} ${finding.id || i}`} finding={finding} onChange={keep} />);
   if (stalled.length) rows.splice(listed.filter(harmOf).length, 0, <StallRow key="stall" silences={stalled} />);
 
-  const count = countText(search ? rows.length : findings.total, what, search);
-  const until = list?.checked.until_ms ? `Checked up to ${momentText(list.checked.until_ms, now)}.` : '';
-  const prices = listed.some(({ cost_text: cost }) => cost) ? list?.price_note : '';
-  const line = [count, until, prices].filter(Boolean).join(' ');
+  const count = countText(search ? found.length : findings.total, what, search);
+  const cut = findings.total > findings.all.length && `The ${formatCount(findings.all.length)} most urgent are shown.`;
+  const recency = list && inLocalTime(list.checked.recency ?? '', list, now);
+  const prices = !isHistory && listed.some(({ cost_text: cost }) => cost) && list?.price_note;
+  const line = [isHistory ? count.replace(/\.$/, ' in this range.') : count, cut, recency, prices]
+    .filter(Boolean)
+    .join(' ');
   // "No findings" would be a guess while an answer is missing.
-  const canCount = rows.length > 0 || (findings.isAnswered && problems.length === 0);
+  const canCount = found.length > 0 || (findings.isAnswered && problems.length === 0);
   return (
-    <Card isStale={findings.isStale} status={canCount && <Status line={line} list={rows.length ? undefined : list} />}>
+    <Card isStale={findings.isStale} status={canCount && <Status line={line} list={found.length ? undefined : list} />}>
       {problems.map(({ title, text, retry }) => (
         <Notice key={title} title={title} line action={{ text: 'Load again', run: retry }}>
           {text}
         </Notice>
       ))}
-      <Rows key={state.findings} rows={rows} label={what} />
+      {isHistory ? (
+        <History findings={found} releases={filterRows(releases.data?.releases ?? [], search)} range={range} />
+      ) : (
+        <Rows rows={rows} label={what} />
+      )}
+      <ReleasesProblem releases={releases} />
+      {list?.dismissals?.map((dismissal) => (
+        <DismissedService key={`${dismissal.tenant} ${dismissal.service}`} dismissal={dismissal} onChange={keep} />
+      ))}
       <Notes notes={[...(list?.notes ?? []), ...(markList?.notes ?? [])]} />
     </Card>
+  );
+}
+
+/** A dismissed service hides findings that do not exist yet, so the page always names it. */
+function DismissedService({ dismissal, onChange }: { dismissal: Dismissal; onChange: OnChange }) {
+  const { now } = usePage();
+  const { tenant, by, reason } = dismissal;
+  const service = dismissal.service ?? '';
+  const change = useDismissals(tenant, onChange);
+  return (
+    <Notice
+      title={tenant ? `${service} in ${tenant}` : service}
+      line
+      action={{ text: 'Restore the service', run: () => void change('restore', { service }) }}
+    >
+      {dismissalText(dismissal, now) + reasonText(by, reason)}
+    </Notice>
   );
 }
 
@@ -85,12 +127,24 @@ function StallRow({ silences }: { silences: Finding[] }) {
   return <CauseRow cause={cause} to={{ ...state, findings: 'all' }} className="incident open" />;
 }
 
+function useReleases(isWanted: boolean) {
+  const { tenant } = usePage().state;
+  return useQuery('the releases', isWanted ? `releases|${tenant}` : null, (signal) => releasesOf({ tenant, signal }));
+}
+
+function ReleasesProblem({ releases: { error, retry } }: { releases: ReturnType<typeof useReleases> }) {
+  if (!error) return null;
+  return (
+    <Notice title="The releases could not be loaded" line action={{ text: 'Load again', run: retry }}>
+      {error}
+    </Notice>
+  );
+}
+
 function Releases() {
   const { state } = usePage();
-  const { tenant } = state;
-  const { data, error, stale, retry } = useQuery('the releases', `releases|${tenant}`, (signal) =>
-    releasesOf({ tenant, signal }),
-  );
+  const releases = useReleases(true);
+  const { data, error, stale } = releases;
   const search = state.find.trim();
   const rows = filterRows(data?.releases ?? [], search).map((release) => (
     <ReleaseRow
@@ -101,11 +155,7 @@ function Releases() {
   const line = data && !error && countText(search ? rows.length : data.total, 'releases', search);
   return (
     <Card isStale={stale && !error} status={line && <Status line={line} />}>
-      {error && (
-        <Notice title="The releases could not be loaded" line action={{ text: 'Load again', run: retry }}>
-          {error}
-        </Notice>
-      )}
+      <ReleasesProblem releases={releases} />
       <Rows rows={rows} label="releases" />
     </Card>
   );
@@ -124,7 +174,7 @@ function Card({ isStale, status, children }: { isStale: boolean; status: ReactNo
           value={state.findings}
           options={[
             { value: 'open', text: 'Open' },
-            { value: 'all', text: 'History', title: 'Including resolved and dismissed findings' },
+            { value: 'all', text: 'History', title: 'A timeline of the findings and releases in the chosen range' },
             { value: 'releases', text: 'Releases', title: 'Each release with its verdict' },
           ]}
           choose={(which) => update({ findings: which }, 'replace')}
@@ -138,8 +188,8 @@ function Card({ isStale, status, children }: { isStale: boolean; status: ReactNo
 /**
  * Rewrites the times in a sentence of the server, which are in UTC, in the time zone of all other times on the page.
  */
-const inLocalTime = ({ summary, summary_times: times }: FindingList['checked'], now: number): string =>
-  Object.entries(times ?? {}).reduce((text, [inUtc, time]) => text.replaceAll(inUtc, momentText(time, now)), summary);
+const inLocalTime = (sentence: string, { checked: { summary_times: times } }: FindingList, now: number): string =>
+  Object.entries(times ?? {}).reduce((text, [inUtc, time]) => text.replaceAll(inUtc, momentText(time, now)), sentence);
 
 /** One short line. With a `list`, it unfolds to what was checked, without which an empty list means little. */
 function Status({ line, list }: { line: string; list?: FindingList }) {
@@ -148,7 +198,7 @@ function Status({ line, list }: { line: string; list?: FindingList }) {
   return (
     <details className="muted">
       <summary>{line}</summary>
-      {inLocalTime(list.checked, now)}
+      {inLocalTime(list.checked.summary, list, now)}
     </details>
   );
 }

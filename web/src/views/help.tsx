@@ -25,6 +25,13 @@ export const KEYS: { group: string; keys: [string, string][] }[] = [
     ],
   },
   {
+    group: 'Findings',
+    keys: [
+      ['j k', 'Next, previous'],
+      ['Enter', 'Open its page'],
+    ],
+  },
+  {
     group: 'Flame graph',
     keys: [
       ['Arrows', 'Move between blocks'],

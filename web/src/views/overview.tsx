@@ -9,6 +9,7 @@ import {
   type Overview as Answer,
 } from '../data/overview';
 import type { SmallSeries } from '../data/finding-chart';
+import { useKeptRows } from '../data/dismissals';
 import { findById } from '../data/findings';
 import { NO_KINDS } from '../data/kinds';
 import { selector } from '../data/selector';
@@ -71,7 +72,8 @@ export function Overview() {
 }
 
 function StandingOut({ overview, kinds }: { overview: Answer; kinds: KindOverview[] }) {
-  const { service, findings, releases } = overview;
+  const { service, releases } = overview;
+  const [findings, keep] = useKeptRows(overview.findings, overview);
   const leads = leadsWithoutFinding(overview);
   const range = useRange();
   const [urgent, advice] = [
@@ -79,7 +81,7 @@ function StandingOut({ overview, kinds }: { overview: Answer; kinds: KindOvervie
     findings.filter(({ kind }) => kind === 'advice'),
   ];
   const findingRow = (finding: Answer['findings'][number]) => (
-    <FindingRow key={`${finding.tenant} ${finding.id}`} finding={finding} />
+    <FindingRow key={`${finding.tenant} ${finding.id}`} finding={finding} onChange={keep} />
   );
   const leadRow = (lead: Lead) => {
     const kind = kinds.find(({ to }) => to.kind === lead.to.kind);

@@ -3,6 +3,7 @@
 import uPlot from 'uplot';
 import type { Backdrop } from '../../data/backdrop';
 import { spacing, type Instants } from '../../data/time';
+import type { Band } from './bands';
 
 export interface Line {
   label: string;
@@ -22,6 +23,7 @@ export interface Mark {
 export interface Overlays extends Pick<Backdrop, 'earlier' | 'versions'> {
   unfinished: number | null;
   marks: readonly Mark[] | undefined;
+  bands: readonly Band[] | undefined;
 }
 
 /** A line is interrupted between two points that are more than this many times its usual spacing apart. */

@@ -6,6 +6,7 @@ import type { Instants } from '../../data/time';
 import type { Theme } from '../../flame/color';
 import { axisSplits, axisTimes, axisValue } from '../axis';
 import { drawEarlier, drawReleases } from '../chart-backdrop';
+import { drawBands } from './bands';
 import { lineColor, paintOf } from './colors';
 import { lonely, type Line, type Mark, type Overlays } from './columns';
 import { backdropRows, showTip } from './tip';
@@ -107,7 +108,8 @@ function hooksOf({ unit, range, theme }: Design, element: HTMLElement, live: Ref
     showTip(element, self, values, unit, unfinished, backdropRows(self, live.current, range));
   };
   const onDraw = (self: uPlot) => {
-    const { earlier, versions, unfinished, marks } = live.current;
+    const { earlier, versions, unfinished, marks, bands } = live.current;
+    if (bands) drawBands(self, bands);
     if (earlier) drawEarlier(self, earlier, theme);
     shade(self, unfinished, theme);
     drawMarks(self, marks ?? []);

@@ -18,18 +18,23 @@ import { lookOf, type AnalysisProps, type ShownTree } from './shown-tree';
 interface Props {
   analysis: AnalysisProps;
   shown: ShownTree;
+  /** The function to mark, if it is not that of the address. */
+  func?: string;
+  /** How many callers of the focused frame are in sight. */
+  callerRows?: number;
   /** Whether the pane has an edge that changes its width. */
   isResizable: boolean;
   ref: Ref<FlameHandle>;
 }
 
-export function GraphPane({ analysis, shown, isResizable, ref }: Props) {
+export function GraphPane({ analysis, shown, func, callerRows, isResizable, ref }: Props) {
   const page = usePage();
   const { state, update } = page;
   const { graph, places, onCallSite } = analysis;
   const { tree, zoom } = shown;
   const look = lookOf(analysis, shown, page);
-  const marked = useMemo(() => (state.func ? tree.names.indexOf(state.func) : -1), [tree, state.func]);
+  const chosen = func ?? state.func;
+  const marked = useMemo(() => (chosen ? tree.names.indexOf(chosen) : -1), [tree, chosen]);
 
   const folds = useFolds(analysis, shown, marked);
   const drawn = folds?.tree ?? tree;
@@ -79,6 +84,7 @@ export function GraphPane({ analysis, shown, isResizable, ref }: Props) {
         label={analysis.title}
         found={shown.found}
         marked={marked}
+        callerRows={callerRows}
         zoom={folds?.placed[zoom] ?? zoom}
         setZoom={focusOrUnfold}
         part={state.part}
@@ -125,10 +131,11 @@ function narrowingItems(name: string, analysis: AnalysisProps, shown: ShownTree,
     run: () => update({ stacks: toggled(state.stacks, { word, value }), focus: '' }),
   });
   const itsPackage = granularity === 'function' && packageOf(name, analysis.places);
+  const showLines = { text: 'Show its lines', run: () => update({ pane: 'lines', func: name }) };
+  const lines = hasLines(analysis, shown) ? [showLines] : [];
+  if (analysis.isFiltered) return lines;
   return [
-    ...(hasLines(analysis, shown)
-      ? [{ text: 'Show its lines', run: () => update({ pane: 'lines', func: name }) }]
-      : []),
+    ...lines,
     filter('Show only its stacks', 'focus'),
     filter('Exclude its stacks', 'ignore'),
     filter(`Hide ${granularity}`, 'hide'),

@@ -29,6 +29,8 @@ interface Options {
   second?: boolean;
   /** Whether only the main tools are shown. */
   isCompact?: boolean;
+  /** Whether the page has chosen the filter of stacks itself, so that the user cannot change it. */
+  isFiltered?: boolean;
   /**
    * Whether blocks are in order of time. A stack can then occur twice, so the address names a block by its part of the
    * time.
