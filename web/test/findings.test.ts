@@ -110,9 +110,7 @@ test('the axis of the history has a few round times in any range', () => {
 });
 
 test('a finding that is over says when, and not since when', () => {
-  expect(timeText(findingWith({ state: 'resolved', resolved_ms: 3000 }), 4000)).toMatch(
-    /^\d\d:\d\d to \d\d:\d\d, resolved$/,
-  );
+  expect(timeText(findingWith({ state: 'resolved', resolved_ms: 3000 }), 4000)).toMatch(/^\d\d:\d\d to \d\d:\d\d$/);
 });
 
 test('the chart of a regression has both versions, and that of an outlier only its pod', () => {

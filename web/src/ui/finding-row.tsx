@@ -18,7 +18,7 @@ export const KINDS: Record<Finding['kind'], string> = {
   advice: 'Advice',
 };
 
-export const ENDINGS = { recovered: 'resolved', pods_gone: 'pods gone', new_normal: 'accepted as the new normal' };
+const ENDINGS = { recovered: '', pods_gone: ', pods gone', new_normal: ', accepted as the new normal' };
 
 /** Says when a finding has shown, and why it needs no attention. */
 export function timeText(finding: Finding, now: number): string {
@@ -27,7 +27,7 @@ export function timeText(finding: Finding, now: number): string {
   const since = `${finding.is_onset_known === false ? 'before ' : ''}${momentText(finding.since_ms, now)}`;
   const period = periodText(since, end, now);
   if (finding.state === 'dismissed') return `${period}, ${dismissal ? dismissalText(dismissal, now) : 'dismissed'}`;
-  return end ? `${period}, ${ENDINGS[ending ?? 'recovered']}` : period;
+  return period + ENDINGS[ending ?? 'recovered'];
 }
 
 /** Returns what narrows down the service of a finding. */

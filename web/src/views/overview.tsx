@@ -156,7 +156,7 @@ function KindCard({ card, releases }: { card: Card; releases: ChartRelease[] }) 
   const { kind, tone, isGrowing, bands, leads } = card;
   const { title, total, to, functions, grown } = kind;
   const isLarge = tone !== 'calm';
-  const tones = { unusual: isLarge, explained: tone === 'explained' };
+  const tones = { unusual: isLarge, explained: tone === 'explained', over: card.isOver };
   return (
     <section className={classNames('card kind', tones)} aria-label={title}>
       <div className="card-head">

@@ -15,7 +15,7 @@ export function eventText(event: FindingEvent, now: number): string {
     opened: `Opened${figures}`,
     worsened: `Became worse${figures}`,
     sent: `Sent to ${detail}${figures}`,
-    alerted: `Your alert ${detail} fired`,
+    alerted: `Your alert ${detail} fired${figures && `, and was answered${figures}`}`,
     dismissed: `${subject} ${until ? `until ${momentText(until, now)}` : 'for good'}${reasonText(by, detail)}`,
     restored: by ? `Restored by ${by}` : 'The dismissal ended',
     resolved: 'Resolved',

@@ -11,6 +11,8 @@ export interface Card {
   tone: 'calm' | 'explained' | 'fault';
   /** Whether the measurement keeps growing, so that it has no usual level. */
   isGrowing: boolean;
+  /** Whether all that was unusual ended within the range. */
+  isOver: boolean;
   /** The periods that the chart marks. */
   bands: Instants[];
   /** The leads about this measurement. */
@@ -40,7 +42,8 @@ function cardOf(kind: KindOverview, overview: Overview, kinds: readonly Kind[]):
   const faults = leads.filter((lead) => !isHarmless(lead));
   const leaks = overview.findings.filter((finding) => isLeakIn(kind, finding, kinds));
   const isGrowing = leaks.length > 0 || faults.some((lead) => lead.kind === 'growth');
-  const card = { kind, isGrowing, leads };
+  const isOver = leaks.length === 0 && leads.length > 0 && leads.every((lead) => lead.ended_ms);
+  const card = { kind, isGrowing, isOver, leads };
   if (!isGrowing && !isUnusual(kind)) return { ...card, tone: 'calm', bands: [] };
 
   const hasOnlyAdvice = overview.findings.every((finding) => finding.kind === 'advice');
