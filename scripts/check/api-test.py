@@ -94,6 +94,8 @@ def call_queries(call: Api) -> None:
     assert call("get_function_series", groupBy="version", **by_id)["functions"]
     assert call("compare", {**COMPARISON, "all_functions": True})["changed"][0]["function"] == "main.pay"
     finding = wait_for_finding(call)
+    assert [(it["id"], it["scope"]) for it in call("list_findings", id=finding, active_from="now-1h")["findings"]] == [(finding, "all_pods")]
+    assert not call("list_findings", active_until="now-30d")["findings"]
     dismissal = call("dismiss_finding", id=finding, duration="2h", reason="known")["dismissal"]
     assert (dismissal["until_ms"] - dismissal["since_ms"], dismissal["reason"]) == (7_200_000, "known") and "operator" in dismissal["by"], dismissal
     call("dismiss_finding", None, 400, id=finding, duration="soon")

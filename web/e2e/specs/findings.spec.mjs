@@ -79,6 +79,8 @@ test('the start page leads with findings by urgency, and the keys open one', asy
     RENDERED,
   );
   await expect(row(page, 'incident')).toContainText('CPU 0.0100 → 1.00 cores per pod');
+  // Both are older than the time that their check has read.
+  for (const kind of ['leak', 'advice']) await expect(row(page, kind)).toContainText('since before');
   // Advice has a chart too, but it is not a fault.
   await expect(page.locator('.small-chart')).toHaveCount(6);
   await expect(page.locator('.small-chart .fault')).toHaveCount(5);

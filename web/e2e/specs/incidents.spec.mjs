@@ -125,6 +125,14 @@ for (const { name, service, id, culprit, place, row } of INCIDENTS) {
   });
 }
 
+test('a spike that is over has its end, and not the colour of a fault', async ({ open, server }) => {
+  const page = await open('service=checkout&view=overview', { viewport });
+  const spike = page.locator('.finding', { hasText: 'rebuildTaxTables' }).filter({ hasText: /^Spike/ });
+  await expect(spike.locator('.finding-time')).toHaveText(/^[\d: -]+ to [\d: -]+$/);
+  await expect(spike.locator('.badge')).toHaveClass('badge');
+  expect(await run(server, 'overview', 'checkout')).toMatch(/ · from .* to .* \(spike\)/);
+});
+
 test('a Python service that records only CPU time is told that its SDK cannot record waiting', async ({
   open,
   server,
