@@ -64,6 +64,8 @@ function FindingRows({ findings, range }: Props) {
     .map((finding, i) => <FindingRow key={`${finding.tenant} ${finding.id || i}`} finding={finding} onChange={keep} />);
   if (stalled.length) rows.splice(listed.filter(harmOf).length, 0, <StallRow key="stall" silences={stalled} />);
 
+  const ofServices = (list?.dismissals ?? []).map((each) => ({ ...each, service: each.service ?? '' }));
+  const dismissals = filterRows(ofServices, search);
   const count = countText(search ? found.length : findings.total, what, search);
   const cut = findings.total > findings.all.length && `The ${formatCount(findings.all.length)} most urgent are shown.`;
   const recency = list && inLocalTime(list.checked.recency ?? '', list, now);
@@ -86,19 +88,23 @@ function FindingRows({ findings, range }: Props) {
         <Rows rows={rows} label={what} />
       )}
       <ReleasesProblem releases={releases} />
-      {list?.dismissals?.map((dismissal) => (
+      {dismissals.slice(0, FIRST).map((dismissal) => (
         <DismissedService key={`${dismissal.tenant} ${dismissal.service}`} dismissal={dismissal} onChange={keep} />
       ))}
+      {dismissals.length > FIRST && (
+        <Notice title={`${formatCount(dismissals.length - FIRST)} more dismissed`} line>
+          Search for a service to restore it.
+        </Notice>
+      )}
       <Notes notes={[...(list?.notes ?? []), ...(markList?.notes ?? [])]} />
     </Card>
   );
 }
 
 /** A dismissed service hides findings that do not exist yet, so the page always names it. */
-function DismissedService({ dismissal, onChange }: { dismissal: Dismissal; onChange: OnChange }) {
+function DismissedService({ dismissal, onChange }: { dismissal: Dismissal & { service: string }; onChange: OnChange }) {
   const { now } = usePage();
-  const { tenant, by, reason } = dismissal;
-  const service = dismissal.service ?? '';
+  const { tenant, service, by, reason } = dismissal;
   const change = useDismissals(tenant, onChange);
   return (
     <Notice
