@@ -283,7 +283,6 @@ export interface components {
         };
         /** @description What the server has checked so far. It shows whether an empty list of findings means "no problems" or "not checked yet". */
         Checked: {
-            recency: string;
             /** @description Whether the background checks for findings are enabled for the tenant. */
             enabled: boolean;
             /**
@@ -311,6 +310,8 @@ export interface components {
              * @description When the server last restarted, or refused pushes for a limit of the tenant. Earlier gaps in profiles are not incidents.
              */
             listening_since_ms?: number | null;
+            /** @description One sentence that says how recent each check is. Empty before the first check. */
+            recency: string;
             /**
              * Format: uint
              * @description Number of releases of the last seven days that passed or failed.
@@ -358,13 +359,13 @@ export interface components {
             services_with_versions: number;
             /** @description The other fields, except `until_ms`, summarised in a few sentences. */
             summary: string;
-            /** @description The times that `summary` has in UTC, each as its text and in Unix milliseconds. A client can show them in another time zone. */
+            /** @description The times that `summary` and `recency` have in UTC, each as its text and in Unix milliseconds. A client can show them in another time zone. */
             summary_times?: {
                 [key: string]: number;
             };
             /**
              * Format: int64
-             * @description The end of the newest profiles that were checked, or `null` before the first check.
+             * @description The end of the newest profiles that were checked for regressions and leaks, or `null` before the first such check.
              */
             until_ms: number | null;
         };
@@ -541,6 +542,11 @@ export interface components {
             /** @description The ingestion totals of each service, sorted by bytes with the largest first. Services beyond the first 10,000 are added up under the name `other`. */
             services: components["schemas"]["Cost"][];
         };
+        /**
+         * @description Whose cost a pair of figures is. `per_pod`: The cost in one affected pod. `all_pods`: The sum of all pods.
+         * @enum {string}
+         */
+        CostScope: "per_pod" | "all_pods";
         CreatedToken: {
             /** Format: int64 */
             created_at_ms?: number;
@@ -733,6 +739,19 @@ export interface components {
             /** @description The reason in a few sentences of plain text. Backticks enclose code. */
             text: string;
         };
+        /** @description A time in which a trouble showed, and after which it was over. */
+        EndedPeriod: {
+            /**
+             * Format: int64
+             * @description When it ended.
+             */
+            resolved_ms: number;
+            /**
+             * Format: int64
+             * @description When it began.
+             */
+            since_ms: number;
+        };
         /**
          * @description Why a finding is over. `recovered`: The profiles show the recovery. `pods_gone`: The affected pods were replaced, or no longer send these profiles. `new_normal`: The change has lasted for so long that it counts as usual.
          * @enum {string}
@@ -810,14 +829,12 @@ export interface components {
         };
         /** @description A problem that the server has found in the profiles of one service. */
         Finding: {
-            scope?: 'per_pod' | 'all_pods';
-            earlier_periods?: {since_ms: number; resolved_ms: number}[];
             /**
              * Format: double
              * @description The additional cost in `unit`.
              */
             amount: number;
-            /** @description The measurement before and now, formatted for display, such as `CPU 0.580 → 1.60 cores`. It can be empty. */
+            /** @description The finding's one pair of figures with its scope, formatted for display, such as `CPU 0.580 → 1.60 cores per pod`. It can be empty. */
             change: string;
             /** @description For an incident or for restarts, the measurement before and during the trouble. */
             chart?: components["schemas"]["FindingChart"] | null;
@@ -835,6 +852,8 @@ export interface components {
             cost_text: string;
             /** @description The dismissal that hides the finding. */
             dismissal?: components["schemas"]["Dismissal"] | null;
+            /** @description The last 20 times in which the trouble showed before it returned at `since_ms`, the oldest first. */
+            earlier_periods?: components["schemas"]["EndedPeriod"][];
             /** @description Why it ended, if that is known. */
             ending?: components["schemas"]["Ending"] | null;
             /** @description What has happened to the finding, the oldest event first. */
@@ -886,6 +905,8 @@ export interface components {
             resolved_ms: number | null;
             /** @description For advice, the name of the rule that matched. */
             rule: string;
+            /** @description Whose cost `change` and `amount` are. A server of release 0.7.0 does not send this field. */
+            scope?: components["schemas"]["CostScope"] | null;
             /**
              * Format: int64
              * @description The end of the newest profiles that show the problem.
@@ -910,6 +931,11 @@ export interface components {
             trouble: components["schemas"]["TroubleKind"];
             /** @description The unit of `amount`: `cores`, `seconds/s`, `bytes/s`, `bytes/h`, `goroutines/h` or `goroutines`. The hourly amounts of leaks are per process. So is the amount of an incident, which has the unit of its measurement. */
             unit: string;
+            /**
+             * Format: double
+             * @description For an incident, the usual cost in `unit`, to which `amount` has been added.
+             */
+            usual?: number | null;
             /** @description For a regression, the release that introduced it. For other findings, the first version in which they were seen. Empty if the service has no version label. */
             version: string;
             /** @description For advice, the details of the waste. */
@@ -934,7 +960,6 @@ export interface components {
         };
         /** @description One step in the life of a finding. */
         FindingEvent: {
- change?: string; until_ms?: number; is_of_service?: boolean;
             /**
              * Format: int64
              * @description When it happened.
@@ -942,10 +967,19 @@ export interface components {
             at_ms: number;
             /** @description The person or the token that did it, if the server knows them. */
             by?: string;
+            /** @description For `opened`, `worsened` and `sent`, the finding's figures at that time. For `alerted`, those of the answer in the chat. */
+            change?: string;
             /** @description The name of the receiver for `sent` and `end_sent`, that of the alert for `alerted`, and the reason for `dismissed`. */
             detail?: string;
+            /** @description For `dismissed`, whether the dismissal covered the whole service. */
+            is_of_service?: boolean;
             /** @description What happened. */
             kind: components["schemas"]["FindingEventKind"];
+            /**
+             * Format: int64
+             * @description For `dismissed`, when the dismissal was to end.
+             */
+            until_ms?: number | null;
         };
         /**
          * @description What happened to a finding. `opened`: A check found the trouble, for the first time or again. `worsened`: The trouble has become much worse, or has gained harm. `sent`: A receiver has accepted the finding. `alerted`: One of the team's own alerts fired for the service at the same time. `dismissed`: The finding or its service was dismissed. `restored`: The dismissal has ended, or was undone. `resolved`: The trouble is over. `end_sent`: A receiver has accepted the end. `other`: An event that only a later release knows.
@@ -978,11 +1012,15 @@ export interface components {
             total: number;
         };
         FindingParameters: {
+            /** @description Lists only findings whose trouble showed at this time or later. */
+            active_from?: string;
+            /** @description Lists only findings whose trouble showed at this time or earlier. */
+            active_until?: string;
             /** @description How long a dismissal lasts, such as `2h`. Default: until it is undone. */
             duration?: string;
             /** @description For a request to refresh the findings (the problems that the server detects by itself): the start of the time range to analyse. Default: a day before `until`. */
             from?: string;
-            /** @description The id of the finding to dismiss or restore. */
+            /** @description The id of a finding. A list then has only that finding, and those that are otherwise listed as one with it. */
             id?: string;
             /** @description Lists only findings of this kind: `incident`, `restarts`, `regression`, `leak`, `outlier` or `advice`. */
             kind?: string;
@@ -1350,9 +1388,13 @@ export interface components {
         };
         /** @description A hint for the user to investigate: a notable change in a service's cost, or a place where the service spends time waiting. */
         Lead: {
- ended_ms?: number;
-            /** @description The measurement before and now, formatted for display, such as `CPU 0.580 → 1.60 cores`. It can be empty. */
+            /** @description The measurement before and now with its scope, formatted for display, such as `CPU 0.580 → 1.60 cores per pod`. It can be empty. */
             change: string;
+            /**
+             * Format: int64
+             * @description When it ended, if it was over before the end of the range.
+             */
+            ended_ms?: number | null;
             /** @description The id of the open incident that reports the same problem, if there is one. */
             finding?: string;
             /** @description The harm that the profiles prove, while it goes on. */
@@ -1431,7 +1473,7 @@ export interface components {
         };
         /** @description The first lead of a service's overview that lasts and still goes on. The overview may show a finding in its place. */
         Mark: {
-            /** @description What has changed, in a few words, such as `more traffic` or `CPU 0.580 → 1.60 cores`. */
+            /** @description What has changed, in a few words, such as `more traffic` or `CPU 0.580 → 1.60 cores per pod`. */
             change: string;
             /** @description The function that `text` blames. It can be empty. */
             function: string;
@@ -3164,6 +3206,7 @@ export type CompareRequest = components['schemas']['CompareRequest'];
 export type Comparison = components['schemas']['Comparison'];
 export type Cost = components['schemas']['Cost'];
 export type CostList = components['schemas']['CostList'];
+export type CostScope = components['schemas']['CostScope'];
 export type CreatedToken = components['schemas']['CreatedToken'];
 export type DeleteBody = components['schemas']['DeleteBody'];
 export type DeleteList = components['schemas']['DeleteList'];
@@ -3175,6 +3218,7 @@ export type Dismissal = components['schemas']['Dismissal'];
 export type Doubt = components['schemas']['Doubt'];
 export type DownscaleStatus = components['schemas']['DownscaleStatus'];
 export type EmptyReason = components['schemas']['EmptyReason'];
+export type EndedPeriod = components['schemas']['EndedPeriod'];
 export type Ending = components['schemas']['Ending'];
 export type EnvironmentVerdict = components['schemas']['EnvironmentVerdict'];
 export type Evidence = components['schemas']['Evidence'];

@@ -67,6 +67,7 @@ async fn an_alert_is_answered_once_and_followed_up_once() {
     let finding = team.findings.list_findings(&team.world.tenant, EVERYTHING).await.unwrap().findings.remove(0);
     let events = Vec::from_iter(finding.events.iter().map(|event| (event.kind, event.detail.as_str())));
     assert_eq!(events, [(FindingEventKind::Opened, ""), (FindingEventKind::Alerted, "Slow <!here>")]);
+    assert_eq!(finding.events[1].change, "CPU 1 → 2 cores per pod");
     let explained = team.findings.explain_alert(&team.world.tenant, "alertname=Slow, service=s0,").await.unwrap();
     assert!(explained.finding == finding.id && explained.text.starts_with("Slow coincides with s0 · main.reserve"));
 }

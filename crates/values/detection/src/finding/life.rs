@@ -17,7 +17,7 @@ pub struct FindingEvent {
     /// The name of the receiver for `sent` and `end_sent`, that of the alert for `alerted`, and the reason for `dismissed`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub detail: String,
-    /// For `opened`, `worsened` and `sent`, the finding's figures at that time. Later checks renew those of the finding itself.
+    /// For `opened`, `worsened` and `sent`, the finding's figures at that time. For `alerted`, those of the answer in the chat.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub change: String,
     /// For `dismissed`, when the dismissal was to end.

@@ -225,6 +225,14 @@ impl StoredFinding {
         event.change = if told.is_open { change.to_owned() } else { String::new() };
     }
 
+    /// Records the figures with which a chat got the answer to the team's alert of this `name`.
+    pub(crate) fn note_answer(&mut self, name: &str, change: &str) {
+        let is_firing = |event: &&mut FindingEvent| event.kind == FindingEventKind::Alerted && event.detail == name;
+        if let Some(event) = self.finding.events.iter_mut().rfind(is_firing) {
+            change.clone_into(&mut event.change);
+        }
+    }
+
     fn record_with_figures(&mut self, kind: FindingEventKind, at_ms: i64) {
         let change = self.finding.describe_change();
         self.record(kind, at_ms).change = change;

@@ -180,7 +180,8 @@ impl TenantChat<'_> {
         let now_ms = service.now_ms();
         let audience = Audience { receiver, limits: &service.deps.limits.for_tenant(tenant), document, now_ms };
         let to_entry = |(news, stored)| Entry::new(tenant, news, stored, service.write_row(tenant, stored), now_ms);
-        let to_answer = |firing| Entry::from_answer(tenant, firing, &service.write_answer(tenant, firing, document));
+        let to_answer =
+            |firing| Entry::from_answer(tenant, firing, document, &service.write_answer(tenant, firing, document));
         audience.list_news().map(to_entry).chain(audience.list_unanswered().map(to_answer)).collect()
     }
 }

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::news::News;
 use super::receipt::Delivery;
 use super::row::Row;
+use crate::service::keep::document::FindingsDocument;
 use crate::service::keep::firing::Firing;
 use crate::service::keep::life::StoredFinding;
 
@@ -65,10 +66,12 @@ impl Entry {
     }
 
     /// The team's own alert shows that there is harm, so its answer is as urgent.
-    pub(super) fn from_answer(tenant: &TenantId, firing: &Firing, row: &Row) -> Self {
+    pub(super) fn from_answer(tenant: &TenantId, firing: &Firing, document: &FindingsDocument, row: &Row) -> Self {
+        // A finding that has been erased meanwhile has no figures.
+        let describe = |id: &String| document.find(id).map(|it| it.finding.describe_change()).unwrap_or_default();
         Self {
             tenant: tenant.clone(),
-            delivery: Delivery::Answer { id: firing.to_id(), has_cause: firing.finding.is_some() },
+            delivery: Delivery::Answer { id: firing.to_id(), cause: firing.finding.as_ref().map(describe) },
             news: News::Open,
             has_harm: true,
             is_incident: true,

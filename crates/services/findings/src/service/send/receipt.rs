@@ -27,8 +27,8 @@ pub(super) struct Receipt {
 pub(super) enum Delivery {
     /// The news of a finding, with the figures that were sent and the labels of its alert.
     Finding { id: String, told: Told, change: String, labels: Option<BTreeMap<String, String>> },
-    /// The answer to the firing of one of the team's own alerts.
-    Answer { id: String, has_cause: bool },
+    /// The answer to the firing of one of the team's own alerts, with the figures of its cause if it has one.
+    Answer { id: String, cause: Option<String> },
 }
 
 impl Receipt {
@@ -71,9 +71,13 @@ impl Delivery {
                 let labels = labels.clone().filter(is_current);
                 stored.alerted = stored.alerted.take().or(labels);
             }
-            Self::Answer { id, has_cause } => {
+            Self::Answer { id, cause } => {
                 let Some(firing) = document.firings.iter_mut().find(|firing| firing.to_id() == *id) else { return };
-                firing.told.insert(receiver.to_owned(), *has_cause);
+                firing.told.insert(receiver.to_owned(), cause.is_some());
+                let (name, finding) = (firing.name.clone(), firing.finding.clone().unwrap_or_default());
+                if let (Some(stored), Some(change)) = (document.find_mut(&finding), cause) {
+                    stored.note_answer(&name, change);
+                }
             }
         }
     }

@@ -163,8 +163,9 @@ fn a_regression_in_staging_is_projected_until_it_reaches_production() {
         .storage
         .fleet(600.0)
         .mean_cost_rate_including_pauses(TimeSpan::new(80 * USAGE_HISTORY_STEP_MS, 100 * USAGE_HISTORY_STEP_MS));
-    let RegressionImpact { growth, summary: text } =
+    let RegressionImpact { growth, change, summary: text } =
         search(&service.storage, 100, Vec::new()).regressions[0].estimate_impact(MeasuredResource::Cpu, total);
+    assert!(change.ends_with("cores for all pods once it runs everywhere"), "{change}");
     let cores = 11.0 * service.extra.range(80..100).map(|it| it.1).sum::<f64>() / 20.0;
     assert!(
         (growth.actual_minus_expected() / 1e9 / cores - 1.0).abs() < 0.3 && text.contains("once it runs everywhere"),
