@@ -42,7 +42,7 @@ test('the demo leads to the line of its regression in two clicks, has a lock and
     const ui = await uiOf(demo.url);
     const page = await open('from=now-6h', { at: ui, realTime: true });
     await expect(page.getByRole('note')).toContainText('generated example data');
-    await expect(page.locator('.finding .badge')).toHaveText(['Incident', 'Leak', 'Regression', 'Outlier', 'Advice']);
+    await expect(page.locator('.finding .badge')).toHaveText(['Pile-up', 'Leak', 'Regression', 'Outlier', 'Advice']);
     await expect(page.locator('.finding').first()).toContainText(/checkout.*stock\.Reserve.*threads waiting/);
     await page.getByRole('link', { name: /^checkout.*ApplyDiscounts/ }).click();
     await page.getByRole('radio', { name: 'Lines' }).click();

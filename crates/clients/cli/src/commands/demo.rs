@@ -1,6 +1,7 @@
 //! `flamelake demo`: starts a temporary server with three days of generated profiles. The profiles contain performance
 //! problems, which the server detects as it would in real data.
 
+mod checks;
 mod fleet;
 mod profiles;
 
@@ -16,6 +17,7 @@ use futures::future::try_join;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::json;
 
+use self::checks::PausedChecks;
 use self::fleet::SLOW_TRACE;
 use self::profiles::Generator;
 use super::ui::{FileServer, ServerCommandBuilder};
@@ -49,7 +51,8 @@ impl Demo {
 
     async fn serve(self, server: ServerCommandBuilder) -> anyhow::Result<()> {
         print_to_stdout(&format!("{BANNER}\nWriting three days of a small shop…\n"))?;
-        let mut server = FileServer::start(server, self.port).await?;
+        let checks = PausedChecks::new()?;
+        let mut server = FileServer::start_with_flags(server, self.port, &[checks.to_flag()]).await?;
         let clock = SystemClock::shared();
         let client = Client::new(&ClientOptions { url: server.url.clone(), ..ClientOptions::default() })?;
         let banner = json!({"setting": {"name": "banner", "value": format!("{BANNER} A slow trace: {SLOW_TRACE}")}});
@@ -58,7 +61,11 @@ impl Demo {
         let generator = Generator::new(start_ms);
         // The history takes minutes on a busy machine. Without new profiles meanwhile, every service would seem to have stopped.
         let work = try_join(
-            self.begin(&client, &generator, start_ms, &server.url),
+            async {
+                write_history(&client, &generator, start_ms).await?;
+                checks.resume(&client, &clock).await?;
+                self.show_findings(&client, start_ms, &server.url).await
+            },
             keep_pushing(&client, &generator, start_ms, &clock),
         );
         tokio::select! {
@@ -67,10 +74,8 @@ impl Demo {
         }
     }
 
-    /// Writes the history up to `end_ms`, and shows what there is to find in it.
-    async fn begin(&self, client: &Client, generator: &Generator, end_ms: i64, url: &str) -> anyhow::Result<()> {
-        push(client, generator, [end_ms - HISTORY_MS, end_ms - DETAILED_MS], 5 * MINUTE_MS).await?;
-        push(client, generator, [end_ms - DETAILED_MS, end_ms], MINUTE_MS).await?;
+    /// Shows what there is to find in the history that ends at `end_ms`.
+    async fn show_findings(&self, client: &Client, end_ms: i64, url: &str) -> anyhow::Result<()> {
         for finding in client.refresh_findings("", end_ms - HISTORY_MS).await?.findings {
             print_to_stdout(&format!("  {}: {} {}\n", finding.kind.name(), finding.title, finding.summary))?;
         }
@@ -82,6 +87,11 @@ impl Demo {
         }
         Ok(())
     }
+}
+
+async fn write_history(client: &Client, generator: &Generator, end_ms: i64) -> anyhow::Result<()> {
+    push(client, generator, [end_ms - HISTORY_MS, end_ms - DETAILED_MS], 5 * MINUTE_MS).await?;
+    push(client, generator, [end_ms - DETAILED_MS, end_ms], MINUTE_MS).await
 }
 
 fn this_minute(clock: &SharedClock) -> i64 {

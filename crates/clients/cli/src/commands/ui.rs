@@ -92,12 +92,22 @@ pub(crate) struct FileServer {
 impl FileServer {
     /// Starts the server and waits until it is ready. Port 0 selects a free port.
     pub(crate) async fn start(server: ServerCommandBuilder, port: u16) -> anyhow::Result<Self> {
+        Self::start_with_flags(server, port, &[]).await
+    }
+
+    /// Like [`Self::start`], with further `flags` for the server.
+    pub(crate) async fn start_with_flags(
+        server: ServerCommandBuilder,
+        port: u16,
+        flags: &[String],
+    ) -> anyhow::Result<Self> {
         let folder = tempfile::Builder::new()
             .prefix("flamelake-ui-")
             .tempdir()
             .context("cannot create a folder for the temporary server")?;
         let log = folder.path().join("server.log");
         let mut process = Command::from(server(&folder.path().join("data"), port)?)
+            .args(flags)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(std::fs::File::create(&log)?)

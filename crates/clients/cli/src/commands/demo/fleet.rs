@@ -31,9 +31,9 @@ pub(super) const OUTLIER: &str = "shop/index.(*Cache).Load:52";
 /// The demo's memory leak: a stack of `sessions` whose memory use keeps growing.
 pub(super) const LEAK: &str = "shop/sessions.HandleLogin:31;shop/sessions.(*Store).Remember:64";
 /// The stacks in which the demo service `checkout` waits for locks. Each comes with its waiting time per pod, in seconds per second. The
-/// first lock is heavily contended.
+/// first lock is so contended that requests pile up, which is harm.
 pub(super) const LOCKS: [(&str, f64); 2] = [
-    ("shop/checkout.HandleOrder:96;shop/stock.Reserve:41;sync.(*Mutex).Unlock:65", 1.8),
+    ("shop/checkout.HandleOrder:96;shop/stock.Reserve:41;sync.(*Mutex).Unlock:65", 14.0),
     ("shop/checkout.HandleCart:38;shop/cart.Load:22;database/sql.(*DB).conn:1322;sync.(*Mutex).Unlock:65", 0.004),
 ];
 /// The stack in which one slow request to `checkout` spends seconds of CPU time. `SLOW_TRACE` and `SLOW_SPAN` identify
