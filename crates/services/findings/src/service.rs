@@ -73,6 +73,8 @@ pub struct FindingsServiceDeps {
     pub catalog: Arc<CatalogStore>,
     /// How long findings and releases stay stored after they have passed the retention.
     pub retention_grace: Duration,
+    /// Whether multi-tenancy is on.
+    pub has_tenants: bool,
     /// Decides for which tenants this process runs the rounds, and repeats the alerts.
     pub owns: ShouldCheckTenantFn,
     /// Decides which tenants are checked at all.
@@ -124,7 +126,7 @@ impl FindingsService {
             metrics: Metrics::register(&deps.registry).started_at_zero(),
             prometheus: Prometheus::new(config)?,
             http: SharedClient::default(),
-            outbox: Arc::new(Outbox::new(config)?),
+            outbox: Arc::new(Outbox::new(config, deps.has_tenants)?),
             minutes: Arc::default(),
             progress: Arc::new(CheckProgress::new(Arc::clone(&deps.limits), Arc::clone(&deps.clock))),
             colleagues: Arc::default(),
@@ -138,7 +140,7 @@ impl FindingsService {
     /// Validates the configuration as [`new`](Self::new) would, without sending a request.
     pub fn validate_config(config: &FindingsConfig) -> Result<(), FindingsConfigError> {
         Prometheus::new(config)?;
-        Outbox::new(config).map(drop)
+        Outbox::new(config, false).map(drop)
     }
 
     pub(crate) fn now_ms(&self) -> i64 {

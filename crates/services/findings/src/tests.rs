@@ -216,6 +216,7 @@ impl World {
             limits: Arc::new(Arc::new(limits)),
             catalog: Arc::new(catalog),
             retention_grace: 2 * DAY,
+            has_tenants: true,
             owns: Arc::new(move |_| is_owner),
             is_active: Arc::new(move |_| is_owner),
             owns_service: Arc::new(move |_, _| is_owner),

@@ -164,6 +164,7 @@ fn findings(deps: &Deps<'_>, store: &Store, api: &QueryApi) -> anyhow::Result<Fi
         limits: Arc::clone(&deps.limits),
         catalog: Arc::clone(&store.catalog),
         retention_grace: deps.settings.compactor.retention_grace,
+        has_tenants: deps.settings.multitenancy_enabled,
         owns,
         is_active: Arc::new(move |tenant| directory.is_tenant_active(tenant)),
         owns_service: Arc::new(move |tenant, service| ring.as_ref().is_none_or(|it| it.is_checker_of(tenant, service))),

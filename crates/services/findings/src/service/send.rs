@@ -38,19 +38,21 @@ pub(crate) struct Outbox {
     /// The receivers of `findings.webhook-url`.
     webhook: Vec<Receiver>,
     link: Option<Url>,
+    /// Whether a link must name its tenant.
+    has_tenants: bool,
     pace: Duration,
     queues: Queues,
 }
 
 impl Outbox {
-    pub(crate) fn new(config: &FindingsConfig) -> Result<Self, FindingsConfigError> {
+    pub(crate) fn new(config: &FindingsConfig, has_tenants: bool) -> Result<Self, FindingsConfigError> {
         let webhook =
             Receiver::from_webhook("findings.webhook-url", config.webhook_url.expose(), &config.webhook_format)?;
         if webhook.iter().any(|receiver| receiver.address.url.scheme() == "https") {
             post::check_ca_certificates().map_err(FindingsConfigError::Client)?;
         }
         let link = parse_url("findings.link-url", &config.link_url)?;
-        Ok(Self { webhook, link, pace: PACE.min(config.interval), queues: Queues::default() })
+        Ok(Self { webhook, link, has_tenants, pace: PACE.min(config.interval), queues: Queues::default() })
     }
 
     /// Returns the URL at which the web UI shows the profiles behind a finding.
@@ -60,7 +62,9 @@ impl Outbox {
 
     fn link_with(&self, tenant: &TenantId, parameters: &[(&str, &str)]) -> Option<Url> {
         let mut link = self.link.clone()?;
-        link.query_pairs_mut().extend_pairs(parameters).append_pair("tenant", tenant.as_str());
+        link.query_pairs_mut()
+            .extend_pairs(parameters)
+            .extend_pairs(self.has_tenants.then_some(("tenant", tenant.as_str())));
         Some(link)
     }
 }

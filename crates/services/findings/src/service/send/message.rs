@@ -149,8 +149,12 @@ fn count_fitting(entries: &[Entry], length_max: usize) -> usize {
 /// Returns the line above a tenant's `first` entry.
 fn write_heading(first: &Entry) -> String {
     let is_update = first.news == News::End || matches!(first.delivery, Delivery::Answer { .. });
-    let verb = if is_update { "has an update for" } else { "found something in" };
-    format!("Flamelake {verb} tenant {}:", first.tenant)
+    let (news, preposition) = if is_update { ("has an update", "for") } else { ("found something", "in") };
+    // Users of a server without multi-tenancy do not know this tenant.
+    match first.tenant == TenantId::anonymous() {
+        true => format!("Flamelake {news}:"),
+        false => format!("Flamelake {news} {preposition} tenant {}:", first.tenant),
+    }
 }
 
 /// Slack has its mentions and links in angle brackets. Mattermost and Discord also act on `@channel` and `[text](url)`, and have no escape
