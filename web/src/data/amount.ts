@@ -42,12 +42,14 @@ const PREFIXES: Multiples = [
 const COUNTS = ['', 'count', 'objects', 'samples', 'goroutines'];
 const DECIMALS_MAX = 9;
 
+/** Returns what a time per second counts, which is cores or threads. Returns '' for any other unit. */
+export const nameBusyUnit = (unit: string): string =>
+  unit === 'cores' ? unit : unit === 'seconds/s' ? 'threads waiting' : '';
+
 /** Writes a value with its unit, such as `6.65 cores`, `12.0 MiB/s` or `9000`. */
 export function formatReading(value: number, unit: string): string {
-  if (unit === 'cores' && isTiny(value)) return `${significant(value * 1e6)} microcores`;
-  if (unit === 'seconds/s' && isTiny(value)) return `${significant(value * 1e6)} µs/s`;
-  if (unit === 'cores') return `${significant(value)} cores`;
-  if (unit === 'seconds/s') return `${significant(value)} s/s`;
+  const busy = nameBusyUnit(unit);
+  if (busy) return isTiny(value) ? 'almost nothing' : `${significant(value)} ${busy}`;
   if (unit === 'bytes/s')
     return Math.abs(value) < 1024 ? `${significant(value)} B/s` : `${inMultiples(value, MULTIPLES.bytes)}/s`;
   if (unit.endsWith('/s') && COUNTS.includes(unit.slice(0, -2))) return `${withPrefix(value)}/s`;
@@ -59,7 +61,7 @@ export function formatReading(value: number, unit: string): string {
 }
 
 /**
- * Whether a rate has so many zeros after the point that it is easier to read in millionths. What rounds to zero there
+ * Whether a rate has so many zeros after the point that it is hard to picture. What is left of a rounding error
  * stays zero.
  */
 export const isTiny = (value: number): boolean => Math.abs(value) >= 5e-10 && Math.abs(value) < 0.0009995;

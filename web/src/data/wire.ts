@@ -1336,6 +1336,8 @@ export interface components {
             /** @description The costliest functions of the service's own code, as opposed to libraries and the runtime. Each cost includes the libraries that the function calls. If no such function is found, all functions are considered. */
             functions: components["schemas"]["PlacedFunction"][];
             /** @description If the measurement is unusually high, the own functions whose measured cost grew most. Each has its cost in the unusual period, and in the field `before` its cost in the baseline of that period. If only one pod is unusual, these are its costs. */
+            summary: string;
+            grown_heading?: string;
             grown: components["schemas"]["PlacedFunction"][];
             /** @description The value in each time step, or `null` for a step without profiles. */
             series: (number | null)[];
@@ -1613,6 +1615,7 @@ export interface components {
             /** @description The costliest pods. If the profiles have no pod label, instances or hosts are listed instead. */
             pods: components["schemas"]["LabelCosts"][];
             /** @description The newest releases of the service, each with the result of its regression check. */
+            notable_versions?: string[];
             releases: components["schemas"]["Release"][];
             /** @description The value of `service_name`. */
             service: string;
@@ -1655,7 +1658,7 @@ export interface components {
          * @description An optional part of a report, which is requested with the parameter `include`.
          * @enum {string}
          */
-        Part: "series" | "sums" | "functions" | "function_series" | "packages" | "callers" | "callees" | "tree" | "inverted_tree" | "call_graph" | "lines" | "places";
+        Part: "series" | "per_process_series" | "sums" | "functions" | "function_series" | "packages" | "callers" | "callees" | "tree" | "inverted_tree" | "call_graph" | "lines" | "places";
         /** @description A line of source code. */
         Place: {
             /** @description The path of the file, as recorded in the profile. */
@@ -1937,6 +1940,7 @@ export interface components {
             /** @description The verdict in Markdown, for a comment on a pull request. It is only filled if the request names a version. */
             markdown: string;
             /** @description The version that this release was compared with. Empty if it was not compared. */
+            is_first_version?: boolean;
             previous_version: string;
             /** @description The IDs of the profile types that were compared. */
             profile_types: string[];
@@ -2071,6 +2075,7 @@ export interface components {
             /** @description The IDs of the profile types that were read. Empty if the requested kind of measurement, such as `memory`, matched no profiles. */
             profile_types: string[];
             /** @description The value of the selection from each timestamp until `step_ms` later, or `null` for a step without profiles. */
+            per_process_series?: (number | null)[];
             series: (number | null)[];
             /** @description The stack filter of the request. Clients use it to verify that the filter was applied, because older servers ignore the parameter. */
             stacks?: string;

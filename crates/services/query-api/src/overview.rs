@@ -39,6 +39,7 @@ use flamelake_detection::overview::{
 use flamelake_model::query::Selection;
 use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_readings::reading::QueryResultCaveat;
+use flamelake_readings::reading_text::{describe_scope, summarise_range};
 use flamelake_readings::report::GroupByResultRow;
 use flamelake_readings::topic::{ENDPOINT_LABELS, ProfileCategory, profile_kind_title};
 use futures::future::try_join_all;
@@ -93,6 +94,13 @@ struct Section<'a> {
     measured: Measurement,
 }
 
+/// The functions that cost more during a trouble, and the heading that says whose costs these are.
+#[derive(Default)]
+struct GrownFunctions {
+    functions: Vec<FunctionWithHottestLine>,
+    heading: String,
+}
+
 impl QueryApi {
     /// Returns the overview of the one service that a selector names.
     pub(crate) async fn overview(
@@ -118,6 +126,7 @@ impl QueryApi {
             Ok(found) => {
                 overview.findings = found.open_findings;
                 overview.releases = found.newest_releases;
+                overview.choose_notable_versions();
                 listening_since_ms = found.listening_since_ms;
             }
             Err(error) => {
@@ -278,8 +287,8 @@ impl<'a> Section<'a> {
     }
 
     /// Reads which functions cost more during the trouble of a verdict than in its baseline.
-    async fn read_grown_functions(&self, verdict: &Verdict) -> Result<Vec<FunctionWithHottestLine>, StatusError> {
-        let Some(sides) = Sides::of_verdict(&self.source, verdict)? else { return Ok(Vec::new()) };
+    async fn read_grown_functions(&self, verdict: &Verdict) -> Result<GrownFunctions, StatusError> {
+        let Some(sides) = Sides::of_verdict(&self.source, verdict)? else { return Ok(GrownFunctions::default()) };
         let mut before = Box::pin(sides.baseline.measure(None)).await?;
         let after = Box::pin(sides.candidate.measure(None)).await?;
         let [baseline, candidate] = [&before, &after].map(|side| side.totals.total());
@@ -292,7 +301,12 @@ impl<'a> Section<'a> {
         };
         before.functions.iter_mut().for_each(|function| function.value *= scale);
         let excess = candidate.value - scale * baseline.value;
-        Ok(list_grown_functions(&before.functions, &after.functions, excess).into_iter().take(ROWS).collect())
+        let functions =
+            Vec::from_iter(list_grown_functions(&before.functions, &after.functions, excess).into_iter().take(ROWS));
+        let is_one_of_several = sides.is_of_one_pod && !describe_scope(&self.measured.totals.total()).is_empty();
+        let scope = if is_one_of_several { " in one pod" } else { describe_scope(&candidate) };
+        let heading = if functions.is_empty() { String::new() } else { format!("What grew{scope}") };
+        Ok(GrownFunctions { functions, heading })
     }
 
     /// Reads the level of the chart in the baseline of a verdict.
@@ -320,12 +334,14 @@ impl<'a> Section<'a> {
         };
         let grown = match own.iter().find(|verdict| verdict.compared.is_some()) {
             Some(verdict) => Box::pin(self.read_grown_functions(verdict)).await?,
-            None => Vec::new(),
+            None => GrownFunctions::default(),
         };
         let listed = self.measured.functions.iter().take(ROWS).filter(|it| it.value >= SHARE_MIN * total.value);
         Ok(ProfileTypeOverview {
             functions: listed.cloned().collect(),
-            grown,
+            grown: grown.functions,
+            grown_heading: grown.heading,
+            summary: summarise_range(&total, &series),
             topic: self.topic,
             title: self.source.title(),
             total,

@@ -25,6 +25,9 @@ use crate::selection::{ANY_TYPE, Detail, ResolvedSelection, StoredSelections, mi
 /// The estimated memory, in bytes, of one row of a report and of one value in a series, including their JSON.
 const ROW_BYTES: usize = 1024;
 const VALUE_BYTES: usize = 40;
+/// The parts of a report that need only the totals of profiles, and none of their samples.
+const PARTS_OF_TOTALS: [ProfileReportSection; 3] =
+    [ProfileReportSection::Series, ProfileReportSection::PerProcessSeries, ProfileReportSection::Sums];
 
 /// A request for a report, before validation.
 #[derive(Clone, Debug)]
@@ -50,9 +53,7 @@ impl ReadingsInput {
     }
 
     fn has_steps(&self) -> bool {
-        self.has(ProfileReportSection::Series)
-            || self.has(ProfileReportSection::Sums)
-            || self.has(ProfileReportSection::FunctionSeries)
+        self.parts.iter().any(|part| PARTS_OF_TOTALS.contains(part)) || self.has(ProfileReportSection::FunctionSeries)
     }
 
     /// Returns the function whose callers, callees or source lines the request asks for. Returns `None` if it asks for none of these. A
@@ -132,11 +133,8 @@ impl QueryApi {
         let mut ids = types.iter().map(ToString::to_string).collect::<Vec<_>>();
         ids.dedup();
         let unit = types[0].sample_unit.clone();
-        let reads_samples = query.filter.may_drop_stacks()
-            || input
-                .parts
-                .iter()
-                .any(|part| !matches!(part, ProfileReportSection::Series | ProfileReportSection::Sums));
+        let reads_samples =
+            query.filter.may_drop_stacks() || input.parts.iter().any(|part| !PARTS_OF_TOTALS.contains(part));
         let detail = if reads_samples { Detail::Samples } else { Detail::Totals };
         let (weighted, readings) =
             ResolvedSelection::resolve(self, request, &selections, query, step_ms, detail).await?;
@@ -184,7 +182,10 @@ fn with_groups(
     if input.has_steps() {
         report.step_ms = totals.readings.step_ms();
         report.timestamps = totals.readings.timestamps();
-        report.series = totals.chart_values_by_time_step(None);
+        report.series = totals.unbroken_values_by_time_step(None);
+    }
+    if input.has(ProfileReportSection::PerProcessSeries) {
+        report.per_process_series = totals.per_process_values_by_time_step();
     }
     if input.has(ProfileReportSection::Sums) {
         report.sums = totals.sample_sums_by_time_step(None);
@@ -195,7 +196,7 @@ fn with_groups(
     check_values(groups.len(), "groups", report.timestamps.len())?;
     for KeyedGroupRow { key: group, mut row } in groups {
         if input.has(ProfileReportSection::Series) {
-            row.series = totals.chart_values_by_time_step(Some(&group));
+            row.series = totals.unbroken_values_by_time_step(Some(&group));
         }
         if input.has(ProfileReportSection::Sums) {
             row.sums = totals.sample_sums_by_time_step(Some(&group));

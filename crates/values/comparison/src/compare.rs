@@ -26,7 +26,7 @@ mod markdown;
 mod picture;
 
 use flamelake_model::function_series::SelfOrTotal;
-use flamelake_readings::amount::format_aggregated_value;
+use flamelake_readings::amount::{add_sign, format_aggregated_value};
 pub use flamelake_readings::percent::format_percent_change;
 use flamelake_readings::percent::{format_percent, sign};
 use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
@@ -431,7 +431,7 @@ impl RowWriter<'_> {
             high: change,
             relative: (estimate.before > 0.0).then(|| round(estimate.change() / estimate.before)),
             amount: change * self.whole,
-            text: format!("{}{}", sign(change), format(change)),
+            text: add_sign(sign(change), &format(change)),
             before: format(estimate.before),
             after: format(estimate.after),
         }

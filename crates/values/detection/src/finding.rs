@@ -374,6 +374,9 @@ pub struct Release {
     pub version_label: String,
     /// The version that this release was compared with. Empty if it was not compared.
     pub previous_version: String,
+    /// Whether this is the first version that the server knows of the service, so that there was nothing to judge. Lists for people leave it out.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_first_version: bool,
     /// When the release's first profile was taken.
     pub since_ms: i64,
     /// The verdict on the release across all environments.

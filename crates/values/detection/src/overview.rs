@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use self::deviation::BaselineDeviation;
 use self::lead::LeadKind;
-use crate::finding::{Finding, Harm, Release};
+use crate::finding::{Finding, FindingState, Harm, Release, ReleaseVerdict};
 
 /// The response of `/api/v1/overview`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -40,6 +40,9 @@ pub struct ServiceOverviewResponse {
     pub findings: Vec<Finding>,
     /// The newest releases of the service, each with the result of its regression check.
     pub releases: Vec<Release>,
+    /// The versions of those `releases` that are news in the range. The others would only distract, or clear a version that no longer runs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notable_versions: Vec<String>,
     /// What differs from usual in the range, lasting changes first. One that goes on is also stored as an incident.
     pub leads: Vec<Lead>,
     /// A sentence that says what was compared with what, or that nothing could be compared.
@@ -67,6 +70,26 @@ impl ServiceOverviewResponse {
         for lead in self.leads.iter_mut().filter(|lead| lead.kind == LeadKind::Restarts) {
             lead.kind = LeadKind::Silence;
         }
+    }
+
+    /// Fills in `notable_versions`. A release with an open regression is listed as that finding. One that passed is news only if it is
+    /// the newest and began within the range, and any other if it ran within the range.
+    pub fn choose_notable_versions(&mut self) {
+        let begun = || self.releases.iter().filter(|release| release.since_ms <= self.until_ms);
+        let is_notable = |release: &&Release| {
+            let replaced_ms = begun().map(|other| other.since_ms).filter(|ms| *ms > release.since_ms).min();
+            match release.verdict {
+                _ if release.finding.as_ref().is_some_and(|it| it.state == FindingState::Open) => false,
+                ReleaseVerdict::Pass => replaced_ms.is_none() && release.since_ms >= self.from_ms,
+                _ => replaced_ms.is_none_or(|ms| ms > self.from_ms),
+            }
+        };
+        self.notable_versions = begun().filter(is_notable).map(|release| release.version.clone()).collect();
+    }
+
+    /// Lists the releases that get a row of their own.
+    pub fn list_notable_releases(&self) -> impl Iterator<Item = &Release> {
+        self.releases.iter().filter(|release| self.notable_versions.contains(&release.version))
     }
 
     /// Returns the sentences for an overview without leads.
@@ -150,6 +173,9 @@ pub struct ProfileTypeOverview {
     pub title: String,
     /// The rate, average or sum over the whole range.
     pub total: AggregatedProfileValue,
+    /// `total` in words that name its scope, such as `mean 16.3 cores for all pods`. For a state, it begins with the latest value.
+    #[serde(default)]
+    pub summary: String,
     /// The duration of one time step of `series`, in milliseconds.
     pub step_ms: i64,
     /// The start of each time step of `series`, in Unix milliseconds.
@@ -167,11 +193,19 @@ pub struct ProfileTypeOverview {
     /// unusual period, and in the field `before` its cost in the baseline of that period. If only one pod is unusual, these are its costs.
     #[serde(default)]
     pub grown: Vec<FunctionWithHottestLine>,
+    /// The heading of `grown`, which names the scope of its costs, such as `What grew in one pod`. Empty if nothing grew.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub grown_heading: String,
     /// A reference to all profiles of this measurement. For a wait, its stack filter keeps the frames of libraries.
     pub to: ProfileQueryDescription,
 }
 
 impl ProfileTypeOverview {
+    /// Returns the summary. A server before 0.8.0 sends none.
+    pub fn summarise(&self) -> &str {
+        if self.summary.is_empty() { &self.total.text } else { &self.summary }
+    }
+
     /// Returns the functions that deserve a look first: those that grew, or else the costliest.
     pub fn choose_functions(&self) -> &[FunctionWithHottestLine] {
         if self.grown.is_empty() { &self.functions } else { &self.grown }
@@ -329,4 +363,31 @@ pub struct SuggestedQuery {
     pub text: String,
     /// A reference to the suggested profiles.
     pub to: ProfileQueryDescription,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_releases_that_are_news_in_the_range_are_notable() {
+        let choose = |verdicts: [ReleaseVerdict; 2], from_ms, until_ms| {
+            let release = |(since_ms, verdict): (i64, _)| Release {
+                version: since_ms.to_string(),
+                since_ms,
+                verdict,
+                ..Release::default()
+            };
+            let releases = [10, 20].into_iter().zip(verdicts).map(release).collect();
+            let mut overview = ServiceOverviewResponse { from_ms, until_ms, releases, ..Default::default() };
+            overview.choose_notable_versions();
+            overview.notable_versions
+        };
+        let (pass, fail) = (ReleaseVerdict::Pass, ReleaseVerdict::Fail);
+        assert_eq!(choose([pass, fail], 25, 30), ["20"], "the version that passed no longer runs");
+        assert_eq!(choose([pass, pass], 5, 30), ["20"]);
+        assert_eq!(choose([pass, fail], 5, 15), ["10"], "the second version came after the range");
+        assert_eq!(choose([fail, pass], 15, 30), ["10", "20"]);
+        assert!(choose([fail, pass], 25, 30).is_empty());
+    }
 }

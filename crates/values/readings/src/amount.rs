@@ -1,5 +1,8 @@
 //! Formats the values of profiles for people, in the unit of their profile type.
 
+/// The words for less than a thousandth of a core or a thread.
+const ALMOST_NOTHING: &str = "almost nothing";
+
 /// Formats a number with its noun: `1 profile`, `2 profiles`.
 pub fn format_count_with_noun(number: impl std::fmt::Display, noun: &str) -> String {
     let number = number.to_string();
@@ -31,15 +34,15 @@ pub fn format_value(value: f64, unit: &str) -> String {
     format!("{scaled:.digits$}{name}")
 }
 
-/// Formats a rate, an average or a sum in its `value_unit`: `6.65 cores`, `12.0 MiB/s`, `9000`.
+/// Formats a rate, an average or a sum in its `value_unit`: `6.65 cores`, `12.0 MiB/s`, `9000`. Seconds per second are the number of threads
+/// that spend them.
 ///
 /// The web UI has the same function. Both are tested with the cases of `testdata/amounts.json`.
 pub fn format_aggregated_value(value: f64, value_unit: &str) -> String {
     match (value_unit, value_unit.strip_suffix("/s")) {
-        ("cores", _) if is_tiny(value) => format!("{} microcores", format_significant(value * 1e6)),
+        ("cores" | "seconds/s", _) if is_tiny(value) => ALMOST_NOTHING.to_owned(),
         ("cores", _) => format!("{} cores", format_significant(value)),
-        ("seconds/s", _) if is_tiny(value) => format!("{} µs/s", format_significant(value * 1e6)),
-        ("seconds/s", _) => format!("{} s/s", format_significant(value)),
+        ("seconds/s", _) => format!("{} threads waiting", format_significant(value)),
         ("bytes/s", _) if value.abs() < 1024.0 => format!("{} B/s", format_significant(value)),
         ("bytes/s", _) => format!("{}/s", format_value(value, "bytes")),
         (_, Some(unit)) if is_count(unit) => format!("{}/s", format_multiple(value)),
@@ -49,25 +52,24 @@ pub fn format_aggregated_value(value: f64, value_unit: &str) -> String {
     }
 }
 
-/// Formats seconds per second as the number of threads that spend them: `10.2 threads`.
-pub fn format_threads(seconds_per_second: f64) -> String {
-    format!("{} threads", format_significant((seconds_per_second * 1e4).round() / 1e4))
+/// Puts a sign before a formatted value. Words such as `almost nothing` stay as they are.
+pub fn add_sign(sign: &str, text: &str) -> String {
+    if text.starts_with(ALMOST_NOTHING) { text.to_owned() } else { format!("{sign}{text}") }
 }
 
 /// Formats two values of one `value_unit`, and names a multiple that both have only once: `0.580 → 1.60 cores`.
 pub fn format_change(before: f64, now: f64, value_unit: &str) -> String {
-    let format = |value: f64| match value_unit {
-        "seconds/s" => format_threads(value),
-        _ => format_aggregated_value(value, value_unit),
-    };
     // Beside a value that is a thousand times as large, a few stray samples would only bring in another unit.
-    let least = before.max(now) / 1000.0;
-    let [before, now] = [before, now].map(|value| format(if value < least { 0.0 } else { value }));
-    let unit = now.find(' ').map_or("", |at| &now[at..]);
+    let is_stray = |value: f64| {
+        value < before.max(now) / 1000.0 && (is_tiny(value) || !matches!(value_unit, "cores" | "seconds/s"))
+    };
+    let [before, now] =
+        [before, now].map(|value| format_aggregated_value(if is_stray(value) { 0.0 } else { value }, value_unit));
+    let unit = now.find(' ').filter(|_| now != ALMOST_NOTHING).map_or("", |at| &now[at..]);
     format!("{} → {now}", before.strip_suffix(unit).unwrap_or(&before))
 }
 
-/// Whether a rate has so many zeros after the point that it is easier to read in millionths. What rounds to zero there stays zero.
+/// Whether a rate has so many zeros after the point that it is hard to picture. What is left of a rounding error stays zero.
 fn is_tiny(value: f64) -> bool {
     (5e-10..0.000_999_5).contains(&value.abs())
 }
@@ -135,7 +137,10 @@ mod tests {
     #[test]
     fn a_change_names_a_common_unit_once() {
         assert_eq!(format_change(0.58, 1.6, "cores"), "0.580 → 1.60 cores");
-        assert_eq!(format_change(0.0841, 10.2, "seconds/s"), "0.0841 → 10.2 threads");
+        assert_eq!(format_change(0.0841, 10.2, "seconds/s"), "0.0841 → 10.2 threads waiting");
+        assert_eq!(format_change(0.000_022_2, 0.02, "cores"), "almost nothing → 0.0200 cores");
+        assert_eq!(format_change(0.000_5, 0.000_1, "cores"), "almost nothing → almost nothing");
+        assert_eq!(format_change(0.0099, 14.6, "seconds/s"), "0.00990 → 14.6 threads waiting");
         assert_eq!(format_change(3e7, 3e9, "bytes"), "28.6 MiB → 2.79 GiB");
         assert_eq!(format_change(0.000_013_9, 0.583, "cores"), "0 → 0.583 cores");
         assert_eq!(format_change(40.0, 900.0, "count"), "40 → 900");
@@ -166,7 +171,7 @@ mod tests {
             (3600.0, "1.00 cores"),
             (46_800.0, "13.0 cores"),
             (0.0, "0 cores"),
-            (0.1, "27.8 microcores"),
+            (0.1, "almost nothing"),
         ] {
             assert_eq!(format_aggregated_value(seconds / 3600.0, "cores"), expected);
         }

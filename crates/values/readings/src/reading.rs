@@ -5,6 +5,7 @@
 //! submodules do the following:
 //!
 //! - `periods` decides how much time each push represents, and derives a weight from that.
+//! - `steady` tells a process that keeps dying from one that is profiled seldom on purpose.
 //! - `machine` decides by which time the sums from a profiler of a whole machine are divided. They need no weights.
 //! - `pools` finds out how long the processes ran that such a profiler has sampled, if they are added up already.
 //! - `series` spreads the values over the time steps of a chart.
@@ -12,6 +13,7 @@
 //! - `weight_groups` applies the same weights to tables of functions.
 
 mod periods;
+mod steady;
 mod machine;
 mod pools;
 mod tally;
@@ -45,6 +47,7 @@ pub use self::periods::ProfilingPeriod;
 use self::periods::{extend_to_edges, hold_hourly, hold_own_time, hold_pool, hold_summaries, length, unite};
 use self::pools::{hold_member, sum_running_ms_of_members};
 use self::sampling::{sampling_note, take_kept_share};
+use self::steady::list_steady_runs;
 pub use self::steps::TimeSteps;
 use self::tally::{GroupTally, ProcessTally};
 use self::twins::twins_note;
@@ -264,7 +267,8 @@ impl ProfileAggregator {
         let part_count = push_summaries.len();
         let mut processes = Vec::new();
         for (part, coverage) in push_summaries.into_iter().enumerate() {
-            processes.extend(coverage.processes.into_iter().map(|mut process| {
+            let steady_runs = list_steady_runs(&coverage.processes);
+            processes.extend(coverage.processes.into_iter().zip(steady_runs).map(|(mut process, steady_runs)| {
                 let kept_share = take_kept_share(&mut process.groups, group_by.len());
                 // An entry in the list of processes is not always a real process. It can be a precomputed sum over many similar processes,
                 // or over one hour. A label on such an entry gives the factor by which its values are multiplied when a rate is computed.
@@ -280,7 +284,9 @@ impl ProfileAggregator {
                         &process.summaries,
                         if are_states || percent == 0.0 { 1.0 } else { percent / 100.0 },
                     ),
-                    _ => hold_summaries(&process.summaries, are_states, kept_share, steps.range().end().0),
+                    _ => {
+                        hold_summaries(&process.summaries, &steady_runs, are_states, kept_share, steps.range().end().0)
+                    }
                 };
                 for &(at, sum) in process.groups.iter().flat_map(|group| &group.sums) {
                     periods[at as usize].sum = periods[at as usize].sum.wrapping_add(sum);

@@ -32,6 +32,28 @@ pub fn is_average_of_several_processes(value: &AggregatedProfileValue) -> bool {
     value.measure == AggregationMethod::Average && value.processes > ONE_PROCESS_MAX
 }
 
+/// Returns the words that say whose cost a value is: ` per process` or ` for all pods`. They are empty for a single process.
+pub fn describe_scope(value: &AggregatedProfileValue) -> &'static str {
+    match value.measure {
+        _ if value.processes <= ONE_PROCESS_MAX => "",
+        AggregationMethod::Average => " per process",
+        AggregationMethod::Rate | AggregationMethod::Sum => " for all pods",
+    }
+}
+
+/// Says what the `total` of a range is, such as `mean 16.3 cores for all pods`. The mean of a state such as memory in use would be taken
+/// for its present size, so the last value of its `series` comes first.
+pub fn summarise_range(total: &AggregatedProfileValue, series: &[Option<f64>]) -> String {
+    let (text, scope) = (&total.text, describe_scope(total));
+    match (total.measure, series.iter().flatten().next_back()) {
+        (AggregationMethod::Sum, _) => format!("sum {text}{scope}"),
+        (AggregationMethod::Average, Some(last)) => {
+            format!("latest {}, mean {text}{scope}", format_aggregated_value(*last, &total.value_unit))
+        }
+        _ => format!("mean {text}{scope}"),
+    }
+}
+
 /// Returns the whole number that represents a result in the profile type's own unit, such as bytes or nanoseconds. For an average, such as
 /// memory in use, it is `aggregated_value` rounded. For a rate or a sum, it is `sample_sum`, the sum of the stored sample values.
 pub fn value_in_sample_unit(measure: AggregationMethod, sample_sum: i64, aggregated_value: f64) -> i64 {
@@ -41,6 +63,19 @@ pub fn value_in_sample_unit(measure: AggregationMethod, sample_sum: i64, aggrega
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_summary_of_a_state_begins_with_its_latest_value() {
+        let summarise = |measure, processes, value, unit: &str| {
+            let text = format_aggregated_value(value, unit);
+            let total =
+                AggregatedProfileValue { measure, processes, text, value_unit: unit.to_owned(), ..Default::default() };
+            summarise_range(&total, &[Some(100.0), Some(900.0), None])
+        };
+        assert_eq!(summarise(AggregationMethod::Average, 3.0, 500.0, "bytes"), "latest 900 B, mean 500 B per process");
+        assert_eq!(summarise(AggregationMethod::Rate, 3.0, 500.0, "cores"), "mean 500 cores for all pods");
+        assert_eq!(summarise(AggregationMethod::Sum, 1.0, 1000.0, "bytes"), "sum 1000 B");
+    }
 
     #[test]
     fn rates_name_their_sum_and_averages_their_processes() {

@@ -42,6 +42,9 @@ pub struct AggregatedProfileReport {
     /// The value of the selection from each timestamp until `step_ms` later, or `None` for a step without profiles.
     #[serde(default)]
     pub series: Vec<Option<f64>>,
+    /// Like `series`, but for one process: each step is divided by the number of processes that ran in it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub per_process_series: Vec<Option<f64>>,
     /// The sum of the profiles that start in each step, or `None` for a step without profiles.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sums: Vec<Option<i64>>,
@@ -114,6 +117,7 @@ impl AggregatedProfileReport {
             step_ms: 0,
             timestamps: Vec::new(),
             series: Vec::new(),
+            per_process_series: Vec::new(),
             sums: Vec::new(),
             functions: Vec::new(),
             functions_found: 0,

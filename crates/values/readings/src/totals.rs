@@ -88,7 +88,7 @@ impl FilteredProfileAggregates {
 
     /// Returns the rate, average or sum in each time step of the chart. `group_filter` selects the samples by the values of their group-by
     /// labels. With `None`, all groups count.
-    pub fn chart_values_by_time_step(&self, group_filter: Option<&GroupByValues>) -> Vec<ValueOrGap> {
+    fn chart_values_by_time_step(&self, group_filter: Option<&GroupByValues>) -> Vec<ValueOrGap> {
         let series = group_filter
             .map_or_else(|| self.readings.total_value_series(), |group| self.readings.value_series_for_group(group));
         match &self.samples {
@@ -111,9 +111,12 @@ impl FilteredProfileAggregates {
         groups.into_iter().map(|(group, value)| (Some(group), value)).collect()
     }
 
-    /// Like [`Self::chart_values_by_time_step`], but without gaps while profiles cover the time. In a step in which no profile begins, the
-    /// share of the filtered stacks is unknown, so the value of the step before it is repeated.
+    /// Returns the value in each time step of the chart, without gaps while profiles cover the time. In a step in which no profile begins,
+    /// the share of the filtered stacks is unknown, so the value of the step before it is repeated.
     pub fn unbroken_values_by_time_step(&self, group_filter: Option<&GroupByValues>) -> Vec<ValueOrGap> {
+        if !matches!(self.samples, SampleFilterOutcome::Stacks { .. }) {
+            return self.chart_values_by_time_step(group_filter);
+        }
         let whole = group_filter
             .map_or_else(|| self.readings.total_value_series(), |group| self.readings.value_series_for_group(group));
         let mut values = self.chart_values_by_time_step(group_filter);
@@ -121,6 +124,16 @@ impl FilteredProfileAggregates {
             values[at] = values[at].or(whole[at].and(values[at - 1]));
         }
         values
+    }
+
+    /// Returns the value of one process in each time step: that of all, divided by the number of processes that ran in that step.
+    pub fn per_process_values_by_time_step(&self) -> Vec<ValueOrGap> {
+        let counts = self.readings.count_sharing_processes_by_step();
+        self.unbroken_values_by_time_step(None)
+            .into_iter()
+            .zip(counts)
+            .map(|(value, count)| Some(value? / count))
+            .collect()
     }
 
     /// Returns the sum of the stored sample values in each time step of the chart. `group_filter` selects the samples by the values of their

@@ -33,6 +33,7 @@ pub fn to_urlencoded_form(parameters: &impl Serialize) -> String {
 #[schemars(rename = "Part")]
 pub enum ProfileReportSection {
     Series,
+    PerProcessSeries,
     Sums,
     Functions,
     FunctionSeries,

@@ -143,7 +143,9 @@ async fn two_cores_cost_the_same_in_pprof_jfr_and_otlp() -> anyhow::Result<()> {
     ensure!(!has_note(&all, "two_profilers") && !has_note(&all, "sampled"), "{all}");
     let wall = read(&client, "wall").await?;
     ensure!(
-        wall["total"]["text"] == "2.00 s/s" && !wall.to_string().contains("cost_per_year") && wall["prices"].is_null(),
+        wall["total"]["text"] == "2.00 threads waiting"
+            && !wall.to_string().contains("cost_per_year")
+            && wall["prices"].is_null(),
         "{wall}"
     );
     Ok(())

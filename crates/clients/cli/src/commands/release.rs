@@ -114,7 +114,8 @@ impl Release {
                 self.service
             ));
         }
-        let mut text: String = list.releases.iter().map(|one| release(one, Zone::local(), screen)).collect();
+        let shown = list.releases.iter().filter(|one| !one.is_first_version || list.releases.len() == 1);
+        let mut text: String = shown.map(|one| release(one, Zone::local(), screen)).collect();
         if list.total > list.releases.len() {
             text += &screen.more_rows(list.total - list.releases.len());
         }

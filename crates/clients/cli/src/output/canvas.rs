@@ -11,6 +11,9 @@ pub(super) fn value_text(text: &str, screen: &Screen) -> String {
     screen.escape_name(&text.replace('µ', screen.symbol("µ", "u"))).into_owned()
 }
 
+/// The width of a column of values that has room for all but the longest units.
+pub(super) const VALUE_COLUMNS: usize = 13;
+
 /// The width of a column that holds these values.
 pub(super) fn value_columns<'a>(texts: impl IntoIterator<Item = &'a String>) -> usize {
     texts.into_iter().map(|text| text.chars().count()).fold(VALUE_COLUMNS_MIN, usize::max)

@@ -7,6 +7,7 @@ use flamelake_comparison::gate::BenchmarkCheckReport;
 use flamelake_readings::type_name::short_profile_type_name;
 use serde_json::json;
 
+use super::canvas::{VALUE_COLUMNS, value_columns};
 use super::rows::Rows;
 use super::share_changes::colour;
 use super::terminal::{Screen, print_to_stderr};
@@ -106,10 +107,13 @@ fn draw_changes(changes: &[FunctionCostChange], screen: &Screen) -> String {
         return String::new();
     }
     let has_interval = screen.size.is_none_or(|(columns, _)| columns >= INTERVAL_COLUMNS_MIN);
+    let texts = changes.iter().flat_map(|it| [&it.same_work.before, &it.same_work.after]);
+    let width = value_columns(texts).max(VALUE_COLUMNS);
+    let columns = 2 * (width - VALUE_COLUMNS) + if has_interval { COLUMNS_WITH_INTERVAL } else { COLUMNS };
     let cells = |[relative, before, after, interval]: [&str; 4]| {
         let [relative, before, after] = [relative, before, after].map(|text| screen.escape_sentence(text));
         let interval = if has_interval { format!("  {interval:>15}") } else { String::new() };
-        format!("  {relative:>8}  {before:>13}  {after:>13}{interval}  ")
+        format!("  {relative:>8}  {before:>width$}  {after:>width$}{interval}  ")
     };
     let mut out = format!("\nOF TOTAL{}FUNCTION\n", cells(["RELATIVE", "BEFORE", "AFTER", "INTERVAL"]));
     for FunctionCostChange { function, same_work, .. } in changes {
@@ -118,7 +122,7 @@ fn draw_changes(changes: &[FunctionCostChange], screen: &Screen) -> String {
         let points = same_work.change * 100.0;
         out += &screen.paint(colour(points), &format!("{points:>+7.2}%"));
         out += &cells([&same_work.format_relative_change(), &same_work.before, &same_work.after, &interval]);
-        out += &screen.fit_name(function, if has_interval { COLUMNS_WITH_INTERVAL } else { COLUMNS });
+        out += &screen.fit_name(function, columns);
         out.push('\n');
     }
     out

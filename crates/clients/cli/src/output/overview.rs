@@ -10,6 +10,7 @@ use flamelake_readings::amount::format_aggregated_value;
 use flamelake_readings::reading::QueryResultCaveat;
 use flamelake_readings::topic::profile_kind_title;
 
+use super::canvas::{VALUE_COLUMNS, value_columns};
 use super::findings::{finding, release};
 use super::terminal::Screen;
 use crate::time::{Zone, show_range};
@@ -29,15 +30,15 @@ pub(crate) fn draw_overview(
     let range = show_range([overview.from_ms, overview.until_ms]);
     let mut parts = vec![heading(&format!("{}, {range}", overview.service), screen)];
     parts.extend(overview.findings.iter().zip(links).map(|(one, link)| finding(one, link, zone, screen)));
-    parts.extend(overview.releases.iter().filter(|it| it.finding.is_none()).map(|it| release(it, zone, screen)));
+    parts.extend(overview.list_notable_releases().map(|it| release(it, zone, screen)));
     let unlisted = overview.leads.iter().filter(|lead| lead.finding.is_empty());
     parts.extend(unlisted.map(|lead| draw_lead(lead, Some(zone), screen)));
     if overview.leads.is_empty() && !overview.compared.is_empty() {
         parts.push(screen.paragraph(&overview.describe_calm(), 0));
     }
     parts.extend(overview.kinds.iter().map(|kind| draw_kind(kind, zone, screen)));
-    parts.push(draw_costs("Endpoints", &overview.endpoints, screen));
-    parts.push(draw_costs("Pods", &overview.pods, screen));
+    parts.push(draw_costs("Endpoints, mean of the range", &overview.endpoints, screen));
+    parts.push(draw_costs("Pods, mean of the range", &overview.pods, screen));
     parts.push(draw_remarks(&overview.missing, &overview.notes, screen));
     join(parts)
 }
@@ -87,11 +88,14 @@ fn draw_lead(lead: &Lead, zone: Option<Zone>, screen: &Screen) -> String {
 
 fn draw_kind(kind: &ProfileTypeOverview, zone: Zone, screen: &Screen) -> String {
     let format = |value| format_aggregated_value(value, &kind.total.value_unit);
-    let mut out = heading(&format!("{}: {}", kind.title, kind.total.text), screen);
+    let mut out = heading(&format!("{}: {}", kind.title, kind.summarise()), screen);
     out += &format!("  {}\n", draw_chart(&kind.series, screen));
     if let Some((usual, deviation)) = kind.usual.zip(kind.deviations.first()) {
         let since = zone.show_minute(deviation.from_ms);
         out += &line(&format!("{} from {since}, usually {}", format(deviation.value), format(usual)), screen);
+    }
+    if !kind.grown_heading.is_empty() {
+        out += &line(&format!("{}:", kind.grown_heading), screen);
     }
     out + &draw_functions(kind.choose_functions(), &kind.total.value_unit, screen)
 }
@@ -107,11 +111,12 @@ fn draw_chart(series: &[Option<f64>], screen: &Screen) -> String {
 }
 
 fn draw_functions(functions: &[FunctionWithHottestLine], unit: &str, screen: &Screen) -> String {
+    let width = value_columns(functions.iter().take(FUNCTIONS).map(|it| &it.text)).max(VALUE_COLUMNS);
     let draw = |it: &FunctionWithHottestLine| {
         let place = it.place.as_ref().map(|place| format!("  {place}")).unwrap_or_default();
         let before =
             it.before.map(|cost| format!("  (before: {})", format_aggregated_value(cost, unit))).unwrap_or_default();
-        line(&format!("{:>13}  {}{place}{before}", it.text, it.function), screen)
+        line(&format!("{:>width$}  {}{place}{before}", it.text, it.function), screen)
     };
     functions.iter().take(FUNCTIONS).map(draw).collect()
 }

@@ -104,7 +104,10 @@ pub(crate) fn top_rows(report: &AggregatedProfileReport) -> Rows {
 pub(crate) fn top(report: &AggregatedProfileReport, rows: usize, cumulative: bool, screen: &Screen) -> String {
     let shown = &report.functions[..rows.min(report.functions.len())];
     let width = value_columns(shown.iter().flat_map(|row| [&row.own.text, &row.total.text]));
-    let whole = format!("{}{}", report.total.text, format_aggregation_details(&report.total, &report.unit));
+    // The size of a state, such as memory in use, would be taken for its present one.
+    let is_mean = report.total.measure == AggregationMethod::Average && report.total.profiles > 1;
+    let mean = if is_mean { " on average" } else { "" };
+    let whole = format!("{}{mean}{}", report.total.text, format_aggregation_details(&report.total, &report.unit));
     let mut out = format!("total {}\n", value_text(&whole, screen));
     let costs = CostColumn::new(
         report,

@@ -1,5 +1,6 @@
 //! `service_overview` and `find_trace`: summarise the profiles of one service or one traced request.
 
+use flamelake_detection::finding::Release;
 use flamelake_detection::overview::{
     EndpointOrPodCosts, FunctionWithHottestLine, Lead, ProfileTypeOverview, ProfilingSetupHint, ServiceTraceSummary,
 };
@@ -17,6 +18,7 @@ use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::quote::{escape, quote};
 use crate::selection::{SelectionArgs, explain_empty};
+use crate::times;
 
 /// Number of functions to list per profile kind.
 const FUNCTIONS: usize = 3;
@@ -61,13 +63,7 @@ impl ToolCall for ServiceOverview {
         }
         add_rows(&mut page, "findings", overview.findings.iter().map(|it| list_findings::row(it, &context.site)), 0.4);
         add_rows(&mut page, "leads", overview.leads.iter().map(lead_row), 0.5);
-        let releases = overview.releases.iter().filter(|it| it.finding.is_none());
-        add_rows(
-            &mut page,
-            "releases",
-            releases.map(|it| text_row(format!("release {}: {}", quote(&it.version), escape(&it.reason)))),
-            0.2,
-        );
+        add_rows(&mut page, "releases", overview.list_notable_releases().map(release_row), 0.2);
         add_rows(&mut page, "missing", overview.missing.iter().map(missing_row), 0.3);
         add_rows(&mut page, "kinds", overview.kinds.iter().map(kind_row), 0.8);
         add_rows(&mut page, "endpoints", overview.endpoints.iter().map(|it| costs_row("endpoint", it)), 0.5);
@@ -131,6 +127,11 @@ fn text_row(text: String) -> Row {
     row(text, json)
 }
 
+fn release_row(release: &Release) -> Row {
+    let Release { version, since_ms, reason, .. } = release;
+    text_row(format!("release {}, since {}: {}", quote(version), times::show(*since_ms), escape(reason)))
+}
+
 fn missing_row(missing: &ProfilingSetupHint) -> Row {
     text_row(format!("not sent by {}: {}", quote(&missing.service), write_advice(&missing.text)))
 }
@@ -165,13 +166,20 @@ fn list_functions(functions: &[FunctionWithHottestLine], unit: &str) -> (String,
 fn kind_row(kind: &ProfileTypeOverview) -> Row {
     let (lines, functions) = list_functions(kind.choose_functions(), &kind.total.value_unit);
     let [title, name, cost] = [&kind.title, &kind.to.kind, &kind.total.text].map(|text| escape(text));
-    let text = format!("{title} (profile_type {name}): {cost}{lines}");
-    row(text, json!({ "profile_type": name, "stacks": escape(&kind.to.stacks), "cost": cost, "functions": functions }))
+    let summary = escape(kind.summarise());
+    let grown =
+        if kind.grown_heading.is_empty() { String::new() } else { format!(". {}:", escape(&kind.grown_heading)) };
+    let text = format!("{title} (profile_type {name}): {summary}{grown}{lines}");
+    let stacks = escape(&kind.to.stacks);
+    row(
+        text,
+        json!({ "profile_type": name, "stacks": stacks, "cost": cost, "summary": summary, "functions": functions }),
+    )
 }
 
 fn costs_row(what: &str, row: &EndpointOrPodCosts) -> Row {
     let costs = Vec::from_iter(row.costs.iter().map(|cost| escape(&format!("{} {}", cost.to.kind, cost.text))));
-    text_row(format!("{what} {}: {}", quote(&row.value), costs.join(", ")))
+    text_row(format!("{what} {}: mean {}", quote(&row.value), costs.join(", ")))
 }
 
 fn part_row(part: &ServiceTraceSummary) -> Row {

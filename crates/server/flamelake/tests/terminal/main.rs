@@ -186,7 +186,7 @@ fn the_file_decides_what_is_stored() {
     assert_eq!(server.run(&["query", "types", "page"]), "wall:wall:nanoseconds:cpu:nanoseconds\n");
     // The file has 3 ms of samples, and does not say how long it lasts.
     let top = server.run(&["query", "top", "page"]);
-    assert!(top.starts_with("total 3.00ms") && !top.contains("s/s"), "{top}");
+    assert!(top.starts_with("total 3.00ms") && !top.contains("threads"), "{top}");
     push("shop", &gzip(&gzip(&profile(), 1), 1));
     assert!(server.run(&["query", "top", "shop"]).contains("300.0ms  75.0%"));
     server.stop();
@@ -300,7 +300,10 @@ fn answers_are_about_what_was_asked() {
         push(&server, "heap", "inuse_space", "main;cache 2048\n");
     }
     let memory = "memory:inuse_space:bytes::";
-    assert!(server.run(&["query", "top", "-t", memory]).starts_with("total 2.00 KiB\n"), "one profile, not the sum");
+    assert!(
+        server.run(&["query", "top", "-t", memory]).starts_with("total 2.00 KiB on average\n"),
+        "one profile, not the sum"
+    );
     assert!(server.run(&["query", "series", "-t", memory]).contains(" 2.00 KiB  {"));
     assert_eq!(server.run(&["query", "types", "-q", "{service_name=\"shop\"}"]), format!("{TYPE}\n"));
     assert_eq!(server.run(&["query", "types", "-q", "{service_name=\"nobody\"}"]), "");

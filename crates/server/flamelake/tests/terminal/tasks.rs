@@ -174,6 +174,6 @@ fn long_ranges_are_merged_and_states_averaged() {
     assert!(top.starts_with("total 4.00 KiB\n"), "{top}");
     // Four profiles are in the range, and five are just before it.
     let top = server.run(&["query", "top", "cart", "-t", "memory", "--from", "270s"]);
-    assert!(top.starts_with("total 500.0 MiB\n"), "{top}");
+    assert!(top.starts_with("total 500.0 MiB on average\n"), "{top}");
     server.stop();
 }

@@ -11,6 +11,8 @@ use super::source::KindProfiles;
 pub(super) struct Sides<'a> {
     pub(super) baseline: KindProfiles<'a>,
     pub(super) candidate: KindProfiles<'a>,
+    /// Whether the candidate selects a single pod.
+    pub(super) is_of_one_pod: bool,
 }
 
 impl<'a> Sides<'a> {
@@ -28,6 +30,7 @@ impl<'a> Sides<'a> {
         let by_time = |profiles: KindProfiles<'a>| [earlier, during].map(|span| profiles.during(span));
         // Each pod climbs from its own start.
         let pod_label = labels.name.filter(|_| is_climb || !verdict.pods.is_empty());
+        let is_of_one_pod = pod_label.is_some() && !matches!((baseline, &labels.version), (Baseline::Version, Some(_)));
         let [baseline, candidate] = match (baseline, labels.version, pod_label) {
             (Baseline::Version, Some(label), _) => by_label(&label, [&before.pod.version, &now.pod.version]),
             (Baseline::Peers, _, Some(label)) => {
@@ -37,7 +40,7 @@ impl<'a> Sides<'a> {
             (.., Some(label)) => by_time(service.with_label(&label, &now.pod.name)),
             _ => by_time(service),
         };
-        Ok(Some(Self { baseline, candidate }))
+        Ok(Some(Self { baseline, candidate, is_of_one_pod }))
     }
 
     /// Whether the sides are two times of the same pods.

@@ -3,7 +3,7 @@
 use flamelake_detection::incident::find_least_change;
 use flamelake_detection::overview::lead::LeadKind;
 use flamelake_detection::overview::{FunctionWithHottestLine, Lead, ProfileQueryDescription};
-use flamelake_readings::amount::{format_aggregated_value, format_threads};
+use flamelake_readings::amount::format_aggregated_value;
 use flamelake_readings::reading::AggregationMethod;
 use flamelake_readings::topic::{OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, is_lock_wait_measurement};
 
@@ -42,17 +42,16 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Wai
             let running = if source.kind.name == "wall" { cost_in(|kind| kind == "cpu", function) } else { Some(0.0) };
             let Some(waiting) = running.map(|running| value - running).filter(|it| *it >= least) else { continue };
             let is_for_lock = cost_in(is_lock_wait_measurement, function).is_some_and(|cost| cost >= waiting / 2.0);
+            let change = format_aggregated_value(waiting, "seconds/s");
             let text = format!(
-                "{} wait {}{} in {function}.",
-                if is_in_requests { "Requests" } else { "Threads" },
-                format_aggregated_value(waiting, "seconds/s"),
+                "{} {change}{} in {function}.",
+                if is_in_requests { "Requests keep" } else { "The service has" },
                 if is_for_lock { " for a lock" } else { "" }
             );
             let to = ProfileQueryDescription {
                 function: function.clone(),
                 ..source.with_stacks(&measured.stacks).destination()
             };
-            let change = format!("{} waiting", format_threads(waiting));
             let hint = Lead { kind: LeadKind::Waiting, text, change, place: place.clone(), to, ..Lead::default() };
             waits.push(Wait { hint, is_for_lock, is_in_requests, seconds_per_second: waiting });
         }

@@ -8,7 +8,7 @@
 use std::ops::Range;
 
 use flamelake_model::function_series::SelfOrTotal;
-use flamelake_readings::amount::format_aggregated_value;
+use flamelake_readings::amount::{add_sign, format_aggregated_value};
 use flamelake_readings::reading::AggregationMethod;
 
 use super::function_tests::{FunctionTest, FunctionTests, PROFILES_MIN};
@@ -306,7 +306,7 @@ impl<'a> Review<'a, '_> {
             (true, Some(measured)) if !found.same_load => format!("{factor} {measured}"),
             (true, _) => format!("{factor} {amount}"),
             (false, Some(measured)) if found.has_other_traffic() => format!("{factor}, now {measured} as measured"),
-            (false, _) => format!("{factor}, +{amount}"),
+            (false, _) => format!("{factor}, {}", add_sign("+", &amount)),
         };
         Some(RegressionVerdict {
             verdict: ReleaseVerdict::Fail,
@@ -392,7 +392,7 @@ impl<'a> Review<'a, '_> {
         (growth > 0.0).then(|| SuspectedRegression {
             function,
             growth,
-            text: format!("+{}", self.format_amount(growth, found)),
+            text: add_sign("+", &self.format_amount(growth, found)),
             explanation: lead.explanation.clone(),
             is_tested: test.is_some(),
             profiles_factor: test.and_then(|test| test.count_profiles_factor(test.result.find_deciding_error(level))),

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use flamelake_readings::amount::format_aggregated_value;
+use flamelake_readings::amount::{add_sign, format_aggregated_value};
 use flamelake_readings::percent::format_percent;
 
 use super::subject::MeasuredResource;
@@ -90,7 +90,7 @@ pub(crate) const INDIRECT_GROWTH: &str = "has most of the growth";
 
 /// Like [`CostGrowth::describe`], with the words `INDIRECT_GROWTH`.
 pub fn describe_indirect_growth(amount: &str) -> String {
-    format!("{INDIRECT_GROWTH} {SAME_WORK}, +{amount}")
+    format!("{INDIRECT_GROWTH} {SAME_WORK}, {}", add_sign("+", amount))
 }
 
 /// Formats a cost that is given in the profile's unit per second. For example, 130 million CPU nanoseconds per second give `0.130 cores`.

@@ -1,7 +1,7 @@
 //! Writes the sentences of a verdict. They give no time of day, because only the client knows the reader's time zone.
 
 use flamelake_model::DAY_MS;
-use flamelake_readings::amount::{format_aggregated_value, format_change, format_count_with_noun, format_threads};
+use flamelake_readings::amount::{format_aggregated_value, format_change, format_count_with_noun};
 use flamelake_readings::topic::ProfileCategory;
 
 use super::RECENT;
@@ -65,24 +65,27 @@ impl Verdict {
             Symptom::MoreWork { is_even: true } | Symptom::BusierHandler => "more traffic".to_owned(),
             Symptom::MoreWork { is_even: false } => "probably more traffic".to_owned(),
             Symptom::WarmUp => "warming up".to_owned(),
-            Symptom::Rise | Symptom::Climb | Symptom::Fall => match self.name_threads() {
-                Some(state) => format!("{change} {state}"),
-                None => format!("{} {change}", self.measure.title),
+            Symptom::Rise | Symptom::Climb | Symptom::Fall => match self.measure.unit.as_str() {
+                // The unit already says what is measured.
+                "seconds/s" => self.name_threads(change),
+                _ => format!("{} {change}", self.measure.title),
             },
         }
     }
 
-    /// A time per second is a number of threads. Returns what these threads do, or `None` for any other unit.
-    fn name_threads(&self) -> Option<&'static str> {
-        let state = if self.measure.category == ProfileCategory::Waiting { "waiting" } else { "busy" };
-        (self.measure.unit == "seconds/s").then_some(state)
+    /// Corrects the unit in a formatted value. Where wall-clock time replaces CPU time, its threads do not wait.
+    fn name_threads(&self, text: String) -> String {
+        if self.measure.category == ProfileCategory::Waiting {
+            text
+        } else {
+            text.replace("threads waiting", "threads busy")
+        }
     }
 
     fn format_costs(&self) -> [String; 2] {
-        match self.name_threads() {
-            Some(state) => [format_threads(self.before), format!("{} {state}", format_threads(self.now))],
-            None => [self.before, self.now].map(|cost| format_aggregated_value(cost, &self.measure.unit)),
-        }
+        let [before, now] = [self.before, self.now].map(|cost| format_aggregated_value(cost, &self.measure.unit));
+        // A sentence says only once what the threads do.
+        [before.trim_end_matches(" waiting").to_owned(), self.name_threads(now)]
     }
 
     fn describe_restarts(&self, restarts: Restarts, pods: &str) -> String {

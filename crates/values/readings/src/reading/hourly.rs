@@ -9,6 +9,7 @@ use flamelake_model::{HOUR_MS, Labels};
 
 use super::periods::{ProfilingPeriod, hold_own_time, hold_summaries};
 use super::sampling::take_kept_share;
+use super::steady::list_steady_runs;
 
 /// A set of profiles from one hour that are added up and stored as a single profile. The profiles follow each other without a pause. A rate
 /// query multiplies all of them by the same factor, which is called their weight.
@@ -41,12 +42,13 @@ impl HourlyProfileSumPlan {
     pub fn new(hourly_summaries: Coverage, label_names_to_keep: &[String]) -> Self {
         let mut classes = BTreeMap::<_, Vec<_>>::new();
         let are_states = hourly_summaries.has_states;
-        for mut process in hourly_summaries.processes {
+        let steady_runs = list_steady_runs(&hourly_summaries.processes);
+        for (mut process, steady_runs) in hourly_summaries.processes.into_iter().zip(steady_runs) {
             let kept = process.labels.only(label_names_to_keep);
             let share = take_kept_share(&mut process.groups, 0);
             let sender = if are_states { SenderKind::Process } else { process.sender };
             let periods = match sender {
-                SenderKind::Process => hold_summaries(&process.summaries, are_states, share, i64::MAX),
+                SenderKind::Process => hold_summaries(&process.summaries, &steady_runs, are_states, share, i64::MAX),
                 SenderKind::Machine => {
                     Vec::from_iter(process.summaries.iter().map(|summary| hold_own_time(summary, share)))
                 }

@@ -8,6 +8,8 @@
 
 use flamelake_model::coverage::{CONTINUOUS_PROFILING_GAP_MAX_MS, PushSummary};
 
+use super::steady::SteadyRun;
+
 /// A gap between two pushes that is longer than this is never taken for the regular push interval, even if such gaps recur. The value
 /// allows for one scrape per hour.
 const HOLD_MAX_MS: i64 = 75 * 60_000;
@@ -103,8 +105,13 @@ impl ProfilingPeriod {
 }
 
 /// Estimates the push interval of one process, and finds its pauses, from the gaps between its pushes. Each [`PushSummary`]
-/// describes one *batch* of pushes. The second field is set if a sampling rule drops some of the process's profiles.
-struct Rhythm<'a>(&'a [PushSummary], Option<Sampled>);
+/// describes one *batch* of pushes.
+struct Rhythm<'a> {
+    batches: &'a [PushSummary],
+    /// It is set if a sampling rule drops some of the process's profiles.
+    sampled: Option<Sampled>,
+    steady_runs: &'a [SteadyRun],
+}
 
 /// Estimated gaps between the stored pushes of a process, when a sampling rule drops some of its profiles at random. One gap then does not
 /// predict the next, so these statistics are used instead.
@@ -136,13 +143,13 @@ impl Sampled {
 impl Rhythm<'_> {
     /// Returns the mean time between the pushes of the batch at index `at`, in milliseconds. Returns `None` if the batch has only one push.
     fn within(&self, at: usize) -> Option<i64> {
-        let summary = self.0.get(at).filter(|summary| summary.pushes > 1)?;
+        let summary = self.batches.get(at).filter(|summary| summary.pushes > 1)?;
         Some((summary.last_ms - summary.first_ms) / (summary.pushes - 1) as i64)
     }
 
     /// Returns the time from the last push of the batch at index `at` to the first push of the next batch, in milliseconds.
     fn after(&self, at: usize) -> Option<i64> {
-        Some(self.0.get(at + 1)?.first_ms - self.0[at].last_ms)
+        Some(self.batches.get(at + 1)?.first_ms - self.batches[at].last_ms)
     }
 
     /// Whether the process kept pushing without a pause between the batch at index `at` and the next one.
@@ -151,9 +158,11 @@ impl Rhythm<'_> {
         let before = self.within(at).or_else(|| self.after(at.checked_sub(1)?));
         let later = self.within(at + 1).or_else(|| self.after(at + 1));
         let is_alike = |other: i64| gap.max(other) as f64 <= gap.min(other) as f64 * RHYTHM_FACTOR;
-        self.0[at + 1].first_ms <= self.0[at].end_ms.saturating_add(CONTINUOUS_PROFILING_GAP_MAX_MS)
-            || self.1.is_some_and(|sampled| gap <= 2 * sampled.silence_ms)
-            || (gap <= HOLD_MAX_MS && before.into_iter().chain(later).any(is_alike))
+        // A steady agent does not begin to profile seldom. Its process keeps dying, however regularly.
+        let is_steady = || self.sampled.is_none() && self.steady_runs.iter().any(|run| run.covers(&self.batches[at]));
+        self.batches[at + 1].first_ms <= self.batches[at].end_ms.saturating_add(CONTINUOUS_PROFILING_GAP_MAX_MS)
+            || self.sampled.is_some_and(|sampled| gap <= 2 * sampled.silence_ms)
+            || (gap <= HOLD_MAX_MS && before.into_iter().chain(later).any(is_alike) && !is_steady())
     }
 
     /// Estimates the push interval of the process, in milliseconds, at the start of the batch of pushes with index `at`.
@@ -176,12 +185,13 @@ impl Rhythm<'_> {
 /// profiles that followed it.
 pub(super) fn hold_summaries(
     summaries: &[PushSummary],
+    steady_runs: &[SteadyRun],
     are_states: bool,
     kept_share: f64,
     range_end_ms: i64,
 ) -> Vec<ProfilingPeriod> {
     let sampled = Sampled::new(summaries, kept_share);
-    let rhythm = Rhythm(summaries, sampled);
+    let rhythm = Rhythm { batches: summaries, sampled, steady_runs };
     let measured_ms = length(&unite(summaries.iter().map(|summary| (summary.first_ms, summary.end_ms))));
     let recorded_ms: f64 = summaries.iter().map(|summary| summary.duration_ns as f64 / 1e6).sum();
     let is_alone = recorded_ms <= measured_ms as f64 * OVERLAP_FACTOR;

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use flamelake_model::coverage::{PoolMember, PushSummary};
 use flamelake_model::label_name::TENANT_ID;
+use flamelake_model::sender::SenderKind;
 
 use super::ProcessPushHistory;
 use super::periods::{ProfilingPeriod, hold_own_time};
@@ -34,4 +35,20 @@ pub(super) fn sum_running_ms_of_members(entries: &[ProcessPushHistory]) -> Vec<O
         sums.push(entry.members.iter().map(add).reduce(|sum, more_ms| sum + more_ms));
     }
     sums
+}
+
+/// Lists the lifetime of each process that profilers of machines have sampled. A member of several pools is listed once.
+pub(super) fn list_sampled_lifetimes(entries: &[ProcessPushHistory]) -> Vec<(i64, i64)> {
+    let mut lifetimes = Vec::new();
+    let mut members = HashMap::<_, PushSummary>::new();
+    for entry in entries.iter().filter(|entry| entry.sender == SenderKind::Machine) {
+        lifetimes.extend(entry.lifetime().filter(|_| entry.members.is_empty()));
+        for PoolMember { process, summary } in &entry.members {
+            let key = (entry.part, entry.labels.get(TENANT_ID), *process);
+            members.entry(key).and_modify(|known| known.absorb(summary)).or_insert(*summary);
+        }
+    }
+    let periods = members.values().map(|summary| hold_own_time(summary, 1.0));
+    lifetimes.extend(periods.map(|period| (period.from_ms, period.until_ms)));
+    lifetimes
 }

@@ -2,6 +2,7 @@
 
 use flamelake_model::sender::SenderKind;
 
+use super::pools::list_sampled_lifetimes;
 use super::tally::{GroupTally, ProcessTally};
 use super::{AggregationMethod, ProcessPushHistory, ProfileAggregator, ProfilingPeriod, TimeSteps};
 
@@ -63,6 +64,33 @@ impl ProfileAggregator {
         self.values_by_step(self.find_group(group_by_values))
     }
 
+    /// Returns by how many processes the value of each time step must be divided to give that of one process. An average is per process
+    /// already.
+    pub(crate) fn count_sharing_processes_by_step(&self) -> Vec<f64> {
+        let mut counts = vec![0.0; self.steps.count()];
+        match self.measure {
+            AggregationMethod::Average => {}
+            AggregationMethod::Sum => {
+                for process in &self.processes {
+                    let mut steps = Vec::from_iter(process.periods.iter().map(|it| self.steps.index(it.first_ms)));
+                    steps.dedup();
+                    steps.into_iter().for_each(|step| counts[step] += 1.0);
+                }
+            }
+            AggregationMethod::Rate => {
+                let pushing = self.processes.iter().filter(|process| process.sender == SenderKind::Process);
+                for period in pushing.flat_map(|process| &process.periods) {
+                    self.steps.spread(&mut counts, (period.from_ms, period.until_ms), period.count_processes());
+                }
+                for lifetime in list_sampled_lifetimes(&self.processes) {
+                    self.steps.spread(&mut counts, lifetime, 1.0);
+                }
+                counts.iter_mut().zip(self.covered_ms_by_step()).for_each(|(count, ms)| *count /= ms.max(1.0));
+            }
+        }
+        counts.into_iter().map(|count| count.max(1.0)).collect()
+    }
+
     /// The plain sum of the profiles that begin in each step. `None` where none begins.
     pub fn raw_sums_by_step(&self) -> Vec<Option<i64>> {
         self.sums_by_step(&self.total)
@@ -110,19 +138,23 @@ impl ProfileAggregator {
         for cohort in &tally.cohorts {
             process_ms.iter_mut().zip(self.process_ms_by_step(*cohort)).for_each(|(all, own)| *all += own);
         }
-        // Find how many milliseconds of each time step the selected profiles cover. Every group-by group is divided by this same time, so
-        // that the rates of the groups add up to the total rate.
-        let covered_ms = self.covered_ms_by_step.get_or_init(|| {
-            let mut covered_ms = vec![0.0; values.len()];
-            self.spans.iter().for_each(|span| self.steps.spread(&mut covered_ms, *span, 1.0));
-            covered_ms
-        });
+        // Every group-by group is divided by this same time, so that the rates of the groups add up to the total rate.
+        let covered_ms = self.covered_ms_by_step();
         let value = |((value, process_ms), covered_ms): ((f64, f64), &f64)| match measure {
             _ if process_ms == 0.0 => None,
             AggregationMethod::Average => Some(value / process_ms),
             _ => Some(value / covered_ms * 1000.0 * self.rate_scale),
         };
         values.into_iter().zip(process_ms).zip(covered_ms).map(value).collect()
+    }
+
+    /// Returns how many milliseconds of each time step the selected profiles cover.
+    fn covered_ms_by_step(&self) -> &[f64] {
+        self.covered_ms_by_step.get_or_init(|| {
+            let mut covered_ms = vec![0.0; self.steps.count()];
+            self.spans.iter().for_each(|span| self.steps.spread(&mut covered_ms, *span, 1.0));
+            covered_ms
+        })
     }
 
     /// Returns the time over which a period's value is spread. A profile from a machine can reach a little beyond the sampled time, and is

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use flamelake_comparison::markup::escape_xml;
-use flamelake_readings::amount::format_aggregated_value;
+use flamelake_readings::amount::{add_sign, format_aggregated_value};
 
 use super::HtmlPage;
 
@@ -124,7 +124,7 @@ fn write_table(out: &mut String, page: &HtmlPage) {
         out.push_str("<tr>");
         if page.compares {
             let sign = if function.change > 0.0 { "+" } else { "" };
-            let _ = write!(out, "<td>{sign}{}</td>", text_of(function.change));
+            let _ = write!(out, "<td>{}</td>", add_sign(sign, &text_of(function.change)));
         }
         let name = escape_xml(&function.name);
         let _ =

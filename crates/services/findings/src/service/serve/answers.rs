@@ -246,7 +246,12 @@ impl FindingsService {
         let matching = || document.releases.iter().map(|stored| &stored.release).filter(matches);
         let with_finding = |release: &Release| {
             let id = finding_id(FindingKind::Regression, &release.service, &release.version);
-            Release { finding: document.find(&id).map(|stored| stored.finding.clone()), ..release.clone() }
+            let is_earlier = |other: &Release| other.service == release.service && other.since_ms < release.since_ms;
+            let is_first_version = release.verdict == ReleaseVerdict::NotJudged
+                && release.previous_version.is_empty()
+                && !document.releases.iter().any(|stored| is_earlier(&stored.release));
+            let finding = document.find(&id).map(|stored| stored.finding.clone());
+            Release { finding, is_first_version, ..release.clone() }
         };
         let mut releases: Vec<Release> = matching().take(limit).map(with_finding).collect();
         if let Some(service) = service.filter(|_| releases.is_empty()) {

@@ -2,6 +2,7 @@
 //! and uploaded files.
 
 use super::*;
+use crate::totals::{FilteredProfileAggregates, SampleFilterOutcome};
 
 /// A process at half a core, whose profiles each begin a little later than their interval says.
 fn drifting(interval: i64, seconds: i64) -> Vec<Push> {
@@ -141,7 +142,10 @@ fn few_profiles_have_their_rate_wherever_the_range_cuts_them() {
 #[test]
 fn types_become_rates_where_they_add_up() {
     let text = |id: &str, cores: f64| read(id, &agent("a", cores, 15, 15, 0..15), 60, &[], None).total().text;
-    assert_eq!([text(CPU, 2.0), text("block:delay:nanoseconds:contentions:count", 0.2)], ["2.00 cores", "0.200 s/s"]);
+    assert_eq!(
+        [text(CPU, 2.0), text("block:delay:nanoseconds:contentions:count", 0.2)],
+        ["2.00 cores", "0.200 threads waiting"]
+    );
     assert_eq!(read(HEAP, &agent("a", 1.0, 15, 15, 0..15), 60, &[], None).total().measure, AggregationMethod::Average);
 }
 
@@ -160,4 +164,48 @@ fn each_value_holds_until_the_next_one() {
 fn a_total_of_nothing_is_nothing() {
     let total = total(&[], 48);
     assert_eq!((total.sum, total.profiles, total.value), (0, 0, 0.0));
+}
+
+/// Returns the value of each minute, rounded to two decimals.
+fn round_minutes(series: Vec<Option<f64>>) -> Vec<Option<f64>> {
+    series.into_iter().map(|value| Some((value? * 100.0).round() / 100.0)).collect()
+}
+
+#[test]
+fn the_cost_per_process_is_flat_during_a_rollout() {
+    let old = [("a", 240), ("b", 360), ("c", 480)].map(|(pod, end)| agent(pod, 2.2, 15, 15, 0..end)).concat();
+    let readings = read(CPU, &old, 599, &[], Some(60_000));
+    let totals = FilteredProfileAggregates { readings, samples: SampleFilterOutcome::All };
+    let together = round_minutes(totals.unbroken_values_by_time_step(None));
+    assert_eq!(together[3..9], [Some(6.6), Some(4.4), Some(4.4), Some(2.2), Some(2.2), None]);
+    let each = round_minutes(totals.per_process_values_by_time_step());
+    assert_eq!(each, [vec![Some(2.2); 8], vec![None; 2]].concat());
+}
+
+#[test]
+fn a_process_that_keeps_dying_counts_only_while_it_runs() {
+    let steady = |pod, end| agent(pod, 1.0, 15, 15, 0..end);
+    let dying = |pod| agent(pod, 1.0, 15, 300, 900..2400);
+    let minutes = |pushes: &[Push]| round_minutes(read(CPU, pushes, 2399, &[], Some(60_000)).total_value_series());
+
+    let alone = minutes(&[steady("a", 600), dying("a")].concat());
+    assert_eq!(alone[20..26], [Some(1.0), None, None, None, None, Some(1.0)]);
+
+    // This pod has never been healthy, but its peer shows how their agent pushes.
+    let with_peer = [steady("a", 2400), dying("b")].concat();
+    assert_eq!(minutes(&with_peer)[20..26], [1.25, 1.0, 1.0, 1.0, 1.0, 1.25].map(Some));
+    assert_near(total(&with_peer, 2399).value, 1.0 + 75.0 / 2400.0, 0.001);
+}
+
+#[test]
+fn a_process_that_is_profiled_seldom_on_purpose_counts_all_the_time() {
+    let seldom = |duration| agent("b", 1.0, duration, 300, 0..2400);
+    for (pushes, cores) in [
+        (seldom(15), 1.0),
+        ([agent("a", 1.0, 15, 15, 0..2400), seldom(10)].concat(), 2.0),
+        ([agent("a", 1.0, 10, 60, 0..2400), seldom(10)].concat(), 2.0),
+        ([agent("b", 1.0, 10, 10, 0..600), agent("b", 1.0, 30, 300, 600..2400)].concat(), 1.0),
+    ] {
+        assert_eq!(round_minutes(read(CPU, &pushes, 2399, &[], Some(60_000)).total_value_series()), [Some(cores); 40]);
+    }
 }
