@@ -71,6 +71,12 @@ export async function moveGraph(page, step) {
   await nextFrame(page);
 }
 
+/** Switches to a pane that is in the menu of panes. */
+export async function chooseOtherPane(page, name) {
+  await page.getByRole('button', { name: 'More panes' }).click();
+  await page.getByRole('dialog', { name: 'More panes' }).getByRole('button', { name }).click();
+}
+
 /** Opens the upload dialog from the menu. */
 export async function openUpload(page) {
   await page.getByRole('button', { name: 'More views' }).click();

@@ -53,7 +53,7 @@ test('all factors of a column have one form', () => {
 });
 
 test('a column of tiny rates is in millionths', () => {
-  expect(columnFormat(0.0000529, 'cores')(0.0000529)).toBe('52.9 microcores');
+  expect(columnFormat(0.0000529, 'cores')(0.0000529)).toBe('0.000053 cores');
 });
 
 test('a sentence is split at whole names only', () => {

@@ -15,7 +15,7 @@ describe('an axis', () => {
     [100, 'cores', '100 cores'],
     [4 * 2 ** 20, 'bytes/s', '4 MiB/s'],
     [1.5 * 2 ** 30, 'bytes', '1.5 GiB'],
-    [0.2, 'seconds/s', '0.2 s/s'],
+    [0.2, 'seconds/s', '0.2'],
     [20_000, 'count/s', '20k/s'],
     [2000, 'count', '2000'],
     [30e9, 'nanoseconds', '30 s'],

@@ -34,8 +34,8 @@ describe('units', () => {
   ])('%d %s is %s', (value, unit, wanted) => expect(formatValue(value, unit)).toBe(wanted));
   it.each([
     ['cores', [0.00119, 0.000953, 0], ['0.00119 cores', '<0.001 cores', '0 cores']],
-    ['cores', [0.000953, 0.00002], ['953 microcores', '20.0 microcores']],
-    ['seconds/s', [2, 0.0005], ['2.00 s/s', '<0.001 s/s']],
+    ['cores', [0.000953, 0.00002], ['0.000953 cores', '0.0000200 cores']],
+    ['seconds/s', [2, 0.0005], ['2.00 threads waiting', '<0.001 threads waiting']],
     ['bytes', [60 * 2 ** 20, 512 * 1024, 12, 0], ['60.0 MiB', '0.500 MiB', '<0.001 MiB', '0 MiB']],
     ['bytes/s', [2048, 512], ['2.00 KiB/s', '0.500 KiB/s']],
     ['nanoseconds', [540e9, 30e9, 2e7], ['540 s', '30.0 s', '0.0200 s']],

@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { heaviestNode } from '../src/flame/functions';
+import { findRun } from '../src/flame/library-runs';
 import { callersOfMatches, firstOpen, listRows } from '../src/flame/outline';
 import { search } from '../src/flame/search';
 import { treeOf } from './trees';
@@ -34,4 +35,14 @@ test('a search unfolds the way to each match', () => {
 test('a very deep stack does not overflow the call stack', () => {
   const deep = treeOf(`${Array.from({ length: 3000 }, (_, i) => `f${i}`).join(';')} 1`);
   expect(listRows(deep, 0, () => true)).toHaveLength(3001);
+});
+
+test('a run of library frames is one row, with all that its frames call below it', () => {
+  const netty = treeOf('a;b;c;d;Own;e;f;g 80\na;b;side 15\na;b;c;d;Own;e;f 5\nh;i;j;busy;k 10\nh;i;j;busy 5');
+  const name = (node: number) => netty.names[netty.name[node]];
+  const runAt = (node: number) => findRun(netty, node, (each) => name(each) !== 'Own');
+  const rows = listRows(netty, 0, () => true, runAt).map(
+    ({ level, run }) => '.'.repeat(level) + run.map(name).join('-'),
+  );
+  expect(rows.join(' ')).toBe('total .a-b-c-d ..Own ...e ....f .....g ..side .h-i-j ..busy ...k');
 });

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import type { KindOverview, Overview } from '../src/data/overview';
 import { axisSplits, axisTicks, axisValues } from '../src/ui/axis';
-import { leadsWithoutFinding, releasesWorthListing, textWithoutLeads } from '../src/views/overview';
+import { leadsWithoutFinding, textWithoutLeads } from '../src/views/overview';
 import { listCards } from '../src/views/overview/trouble';
 
 test('"Nothing stands out" is never said above a red period', () => {
@@ -12,20 +12,6 @@ test('"Nothing stands out" is never said above a red period', () => {
   const textOf = (kinds: KindOverview[]) => textWithoutLeads({ kinds, compared: 'Compared.', is_compared: true });
   expect(textOf([calm])).toBe('Nothing stands out. Compared.');
   expect(textOf([calm, red])).toBe('Unusual in the red periods, but no cause was found: Goroutines. Compared.');
-});
-
-test('a release that passed is listed only if it is the newest of the range', () => {
-  const releases = [
-    { since_ms: 40, verdict: 'pass' },
-    { since_ms: 30, verdict: 'pass' },
-    { since_ms: 20, verdict: 'fail' },
-    { since_ms: 10, verdict: 'fail', finding: { state: 'open' } },
-  ] as Overview['releases'];
-  const listed = (start: number, end: number) =>
-    releasesWorthListing(releases, { start, end }).map((each) => each.since_ms);
-  expect(listed(0, 50)).toEqual([40, 20]);
-  expect(listed(0, 35)).toEqual([30, 20]);
-  expect(listed(45, 50)).toEqual([20]);
 });
 
 test.each([

@@ -301,7 +301,7 @@ describe('what changed', () => {
     const { title, text } = verdict(found);
     expect(title).toBe('3 of 40 functions changed beyond the noise');
     expect(text).toBe(
-      'Most of all b, from 0.200 cores to 0.140 cores (−30 %) for the same work. Over 240 and 1\u202f200 profiles, the chance that any of them is a false alarm is at most 5 %.',
+      'Costs are for the same work. Over 240 and 1\u202f200 profiles, the chance that any of them is a false alarm is at most 5 %.',
     );
     expect(
       verdict({ ...found, per_process: true, asked: { ...asked, confidence: 0.999, sameLoad: true } }).text,

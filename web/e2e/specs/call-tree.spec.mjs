@@ -1,15 +1,17 @@
 // The call tree as a table that unfolds.
 
 import { expect, PER_WORKER, provideServer, test as base } from '../fixtures.mjs';
-import { expectAccessible, settled, state } from '../page.mjs';
+import { chooseOtherPane, expectAccessible, settled, state } from '../page.mjs';
 import { pprof, push } from '../seed.mjs';
 
 const MARKUP = '<b>bold</b>';
 const DEEP = Array.from({ length: 150 }, (_, i) => `layer${i}`).join(';');
+const PIPELINE = ['a', 'b', 'c', 'd'].map((method) => `io/netty/channel/Pipeline.${method}`);
 
 /** The cores of each stack of each service. */
 const SERVICES = {
   small: { 'main;serve;render;escape': 0.7, 'main;serve;parse;lex': 0.2, [`main;${MARKUP}`]: 0.06, 'gc;sweep': 0.04 },
+  netty: { [`${PIPELINE.join(';')};com/shop/Cart.add`]: 1 },
   deep: { [DEEP]: 1 },
 };
 
@@ -35,10 +37,10 @@ const AT_FIRST = ['total', 'main', 'serve', 'render', 'escape', 'parse', MARKUP,
 test('opens along the costliest path, and a click folds and unfolds', async ({ open }) => {
   const page = await open('service=small');
   await settled(page, '.flame-scroll');
-  await page.getByRole('radio', { name: 'Tree' }).click();
+  await chooseOtherPane(page, 'Tree');
   await expect(names(page)).toHaveText(AT_FIRST);
   const escape = treeOf(page).getByRole('row').filter({ hasText: 'escape' });
-  await expect(escape.locator('.number')).toHaveText(['70.0 %', '0.700 cores', '0.700 cores']);
+  await expect(escape.locator('.number')).toHaveText(['70.0 %', '0.700', '0.700']);
   await expectAccessible(page, 'the call tree');
   await names(page).getByText('main').click();
   await names(page).getByText('gc').click();
@@ -83,4 +85,12 @@ test('the end of a deep stack is shown beside its numbers', async ({ open }) => 
   await expect(activeRow(page).getByText('layer149')).toBeInViewport({ ratio: 1 });
   await expect(activeRow(page).getByText('100 %')).toBeInViewport({ ratio: 0.9 });
   expect(await names(page).count()).toBeLessThan(80);
+});
+
+test('a run of library frames is one row, until a click lists them', async ({ open }) => {
+  const page = await open('service=netty&pane=tree');
+  await settled(page, '.call-tree');
+  await expect(names(page)).toHaveText(['total', 'com/shop/Cart.add']);
+  await treeOf(page).getByText('4 library frames').click();
+  await expect(names(page)).toHaveText(['total', ...PIPELINE, 'com/shop/Cart.add']);
 });

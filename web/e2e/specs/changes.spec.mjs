@@ -12,10 +12,8 @@ test('says which functions changed beyond the noise', async ({ open }) => {
   await page.waitForURL(/pane=changes/);
   const table = page.getByRole('table', { name: 'Functions that changed' });
   await table.waitFor();
-  await expect(page.locator('.verdict')).toHaveText(
-    /of \d+ functions changed beyond the noise[\s\S]*regexp\.\(\*machine\)\.backtrack[\s\S]*at most 5 %/,
-    RENDERED,
-  );
+  await expect(page.locator('.verdict')).toHaveText(/^\d+ of \d+ functions changed beyond the noise$/);
+  await expect(page.locator('.change-rest')).toContainText('at most 5 %');
   const rows = table.locator('.changes-row');
   await expect(rows.first()).toHaveText(/backtrack[\s\S]*\+\d[\d.]*\s+×2\.\d\d[\s\S]*<0.0001/, RENDERED);
   await drawn(page);

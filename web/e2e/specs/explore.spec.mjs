@@ -85,6 +85,7 @@ test('a link shows the same to somebody else', async ({ open }) => {
   const other = await open(page.url().split('?')[1]);
   await drawn(other);
   await expect(other.locator('#search')).toHaveValue('pq');
+  await other.getByRole('button', { name: 'Display' }).click();
   await expect(other.getByRole('radio', { name: 'Up', exact: true })).toHaveAttribute('aria-checked', 'true');
   await expect(other.locator('.table-row.marked')).toHaveCount(1);
   expect(other.url()).toBe(page.url());

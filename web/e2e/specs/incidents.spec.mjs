@@ -9,7 +9,7 @@ import { basename, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { test as base, expect, PER_WORKER, provideServer } from '../fixtures.mjs';
 import { play, readRecording, SERVICES } from '../incidents/recording.mjs';
-import { download, drawn, expectAccessible, graph, RENDERED, settled, state } from '../page.mjs';
+import { chooseOtherPane, download, drawn, expectAccessible, graph, RENDERED, settled, state } from '../page.mjs';
 import { binary } from '../server.mjs';
 
 const CONTROLS_MAX = 25;
@@ -256,7 +256,7 @@ test('the overview and the graphs of all stacks are accessible', async ({ open }
   await page.getByRole('link', { name: 'CPU', exact: true }).click();
   // Late results move the buttons, and a click during the move is lost.
   await drawn(page);
-  await page.getByRole('radio', { name: 'Inverted' }).click();
+  await chooseOtherPane(page, 'Inverted');
   await page.getByRole('application', { name: /^Inverted/ }).waitFor();
   await settled(page);
   await page.getByRole('radio', { name: 'Call graph' }).click();
@@ -283,7 +283,7 @@ test('a pane that is loaded on use appears, however often the progress box ticks
       return now();
     };
   });
-  await page.getByRole('radio', { name: 'Inverted' }).click();
+  await chooseOtherPane(page, 'Inverted');
   await expect(page.getByRole('application', { name: /^Inverted/ })).toBeVisible();
 });
 

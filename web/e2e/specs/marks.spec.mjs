@@ -112,7 +112,7 @@ test('a calm service says what it was compared with', async ({ open }) => {
 
 test('a service that sends only wall-clock time has a cost and a chart', async ({ open }) => {
   const page = await open('');
-  await expect(rowOf(page, 'front').locator('.cost')).toHaveText(/^0\.250\ss\/s\s*wall$/);
+  await expect(rowOf(page, 'front').locator('.cost')).toHaveText(/^0\.250\sthreads\s*wall$/);
   await expect(rowOf(page, 'front').locator('.spark polyline')).toBeAttached();
 });
 
@@ -142,7 +142,7 @@ test('costs on both sides of a thousandth of a core have one unit', async ({ ope
   const page = await open('service=tiny&view=overview');
   const costsIn = (name) => page.getByRole('region', { name, exact: true }).locator('.ranking-cost');
   await expect(costsIn('CPU')).toHaveText(['0.00225 cores', '<0.001 cores']);
-  await expect(costsIn('Pods')).toHaveText(['0.00200 cores', '<0.001 cores']);
+  await expect(costsIn('Pods')).toHaveText(['0.00200', '<0.001']);
 });
 
 test('the chart of a kind in trouble is large and has an axis', async ({ open }) => {

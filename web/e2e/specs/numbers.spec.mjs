@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { expect } from '../fixtures.mjs';
 import { HEAP, KNOWN, lastMinutes, MINUTES, test, toQuery } from '../known-load.mjs';
-import { CPU, download, drawn, settled } from '../page.mjs';
+import { chooseOtherPane, CPU, download, drawn, settled } from '../page.mjs';
 import { binary } from '../server.mjs';
 
 const numberIn = (text, unit) => Number(text.match(new RegExp(`([\\d.]+) ${unit}`))?.[1]);
@@ -30,7 +30,7 @@ async function expectEverywhere({ open, server }, type, unit, wanted) {
     const lines = (await download(page, /^Folded/)).bytes.toString().trim().split('\n');
     expectNear(lines.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0) / 2 ** 20, wanted, 'the export');
   }
-  await page.getByRole('radio', { name: 'Trend' }).click();
+  await chooseOtherPane(page, 'Trend');
   await page.getByRole('radio', { name: 'Total', exact: true }).click();
   await page.getByText('Top functions by total value').first().waitFor();
   await settled(page, '.trend');

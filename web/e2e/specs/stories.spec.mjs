@@ -1,7 +1,7 @@
 // Verdicts of comparisons, and the backdrop of charts, for services whose history is known.
 
 import { expect, PER_WORKER, provideServer, test as base } from '../fixtures.mjs';
-import { CPU, download, drawn, expectAccessible, RENDERED, settled } from '../page.mjs';
+import { chooseOtherPane, CPU, download, drawn, expectAccessible, RENDERED, settled } from '../page.mjs';
 import { seedStories, STORY_FLAGS, STORY_MINUTES } from '../stories.mjs';
 
 const test = base.extend({ server: [({}, use) => provideServer(seedStories, use, STORY_FLAGS), PER_WORKER] });
@@ -109,7 +109,7 @@ test('charts show a week earlier, and mark releases', async ({ open }) => {
   const { width, height } = await plot.boundingBox();
   await plot.hover({ position: { x: width / 2, y: height / 2 } });
   await expect(page.locator('.chart-tip')).toHaveText(/a week earlier(5\.0\d|4\.9\d) cores\s*release 1\.42\.0/);
-  await page.getByRole('radio', { name: 'Trend' }).click();
+  await chooseOtherPane(page, 'Trend');
   await expect(legends).toHaveText([both, both]);
   await page.goto(`/?${story('release', { view: 'compare', controls: 'all', sides: 'halves' })}`);
   await expect(legends).toHaveText([both, both]);

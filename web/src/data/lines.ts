@@ -1,13 +1,15 @@
 // The lines of a chart, from the series of a report.
 
 import type { Call, Query } from './api';
-import { readings, type Note, type Reading, type Report, type ReportOptions, type Values } from './readings';
+import { readings, type Note, type Part, type Reading, type Report, type ReportOptions, type Values } from './readings';
 import { step } from './time';
 
 export interface Steps {
   /** The middle of each step that has a value, in milliseconds. */
   times: number[];
   values: number[];
+  /** Whether each missing step is a time without profiles, so that no line may cross it. */
+  hasTrueGaps?: boolean;
 }
 
 export interface Chart {
@@ -31,19 +33,24 @@ export interface Chart {
  */
 const UNSENT = 2;
 
-/** The series of a query in about `points` steps. */
+/** The series of a query in about `points` steps. `perProcess` applies only without groups. */
 export async function chartOf(
   query: Query,
   points: number,
-  options: Pick<ReportOptions, 'groupBy' | 'limit' | 'callSite'>,
+  options: Pick<ReportOptions, 'groupBy' | 'limit' | 'callSite'> & { perProcess?: boolean },
   now: number,
   call: Call,
 ): Promise<Chart> {
-  const report = await readings(query, { ...options, include: ['series'], step: step(query, points) }, call);
+  const { perProcess = false, ...parts } = options;
+  const report = await readings(
+    query,
+    { ...parts, include: [seriesPart(perProcess)], step: step(query, points) },
+    call,
+  );
   const { total, notes } = report;
   const lines = options.groupBy?.length
-    ? report.groups.map(({ labels, series = [], ...reading }) => ({ labels, reading, ...stepsOf(report, series) }))
-    : [{ labels: {}, reading: total, ...stepsOf(report, report.series) }];
+    ? report.groups.map(({ labels, series = [], ...reading }) => ({ labels, reading, ...lineOf(report, series) }))
+    : [{ labels: {}, reading: total, ...lineOf(report, report.per_process_series ?? report.series) }];
   return {
     step: report.step_ms / 1000,
     unit: total.value_unit,
@@ -55,6 +62,15 @@ export async function chartOf(
     notes,
   };
 }
+
+/** The part of a report that has the series of all processes, or that of one. */
+export const seriesPart = (perProcess: boolean): Part => (perProcess ? 'per_process_series' : 'series');
+
+/** A rate or an average lasts as long as its process runs. A sum has a value only where a profile begins. */
+export const lineOf = (report: Report, series: Values): Steps => ({
+  ...stepsOf(report, series),
+  hasTrueGaps: report.total.measure !== 'sum',
+});
 
 /** A step without profiles has no value, which is not the same as zero. */
 export function stepsOf({ timestamps, step_ms: width }: Pick<Report, 'timestamps' | 'step_ms'>, series: Values): Steps {

@@ -56,6 +56,9 @@ export function describeTerm(term: Term): string {
 export const hasTerm = (text: string, term: Term): boolean =>
   parseTerms(text).some(({ word, value }) => word === term.word && value === term.value);
 
+/** Names the self cost. With only own code, it includes the libraries that a function calls, and is another number. */
+export const nameSelfCost = (stacks: string): string => (hasTerm(stacks, OWN) ? 'Self + libs' : 'Self');
+
 /** Adds a term in place of any other for the same frames, or removes it if it is there. */
 export function toggled(text: string, term: Term): string {
   const others = parseTerms(text).filter(({ value }) => value !== term.value);

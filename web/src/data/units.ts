@@ -1,6 +1,6 @@
 // Writes numbers, shares and units for display.
 
-import { formatReading, isTiny, significant } from './amount';
+import { formatReading, isTiny, nameBusyUnit, significant } from './amount';
 import type { Reading } from './readings';
 
 const BINARY = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
@@ -41,6 +41,15 @@ const SEVERAL = 1.5;
 
 /** Whether a value is the average of several processes. */
 export const isPerProcess = ({ measure, processes }: Reading): boolean => measure === 'average' && processes >= SEVERAL;
+
+/** Whether a value is the sum of several processes. */
+export const isOfAllPods = ({ measure, processes }: Reading): boolean => measure !== 'average' && processes >= SEVERAL;
+
+/** Cuts cores or threads off a written value, where a heading names them once for all values. */
+export function splitBusyUnit(text: string): [value: string, unit: string] {
+  const [value, unit = ''] = text.split(/(?= (?:cores|threads waiting)$)/);
+  return [value, unit];
+}
 
 /** Writes a total, such as `mean 0.420 cores`, `mean 64.0 MiB per process` or `sum 30.0 s`. */
 export function readingText(reading: Reading): string {
@@ -120,11 +129,13 @@ export function readingColumn(values: readonly number[], unit: string): (value: 
   const isPlainCount = largestUnit === '';
   // With three digits for each value, hours are precise enough from the first one on.
   const [divisor, name] = largestUnit === 'h' ? [3.6e12 / NANOSECONDS[unit], 'h'] : columnUnit(largest, unit);
+  // If all values are almost nothing, only their digits tell them apart.
+  const isIdle = nameBusyUnit(unit) !== '' && isTiny(largest);
   return (value) => {
     const text = formatValue(value, unit);
     if (isPlainCount || unitIn(text) === name) return text;
     const scaled = value / divisor;
-    const isReadable = scaled === 0 || Math.abs(scaled) >= READABLE_MIN;
+    const isReadable = scaled === 0 || Math.abs(scaled) >= READABLE_MIN || isIdle;
     return `${isReadable ? significant(scaled) : `<${READABLE_MIN}`}${gapBefore(name)}${name}`;
   };
 }
@@ -151,8 +162,7 @@ function columnUnit(largest: number, unit: string): [number, string] {
     const [, divisor, name] = COLUMN_TIMES.find(([least]) => largest * time >= least)!;
     return [divisor / time, name];
   }
-  if (unit === 'cores') return isTiny(largest) ? [1e-6, 'microcores'] : [1, unit];
-  if (unit === 'seconds/s') return isTiny(largest) ? [1e-6, 'µs/s'] : [1, 's/s'];
+  if (nameBusyUnit(unit)) return [1, nameBusyUnit(unit)];
   if (unit === 'count/s') return columnUnit(largest, '/s');
   const isBytes = unit === 'bytes' || unit === 'bytes/s';
   const [base, names] = isBytes ? [1024, BINARY] : [1000, DECIMAL];
@@ -195,7 +205,7 @@ export function formatChange(points: number): string {
 export function formatSigned(change: number, format: (size: number) => string): string {
   const size = format(Math.abs(change));
   if (change === 0) return size;
-  return size.startsWith('<') ? '≈0' : `${change > 0 ? '+' : '−'}${size}`;
+  return /^(<|almost)/.test(size) ? '≈0' : `${change > 0 ? '+' : '−'}${size}`;
 }
 
 /** Writes how many times as much something costs: `×0.87`, `×3.87`, `×135`. It is never wider than five signs. */

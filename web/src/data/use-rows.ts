@@ -78,7 +78,7 @@ export function useRows({ tree, root, isCut, source, table: whole, search }: Inp
     return { rows, stale, missing: `${listed} The search finds all of them.` };
   }
   if (rest > 0 && !stale) {
-    const hidden = `${formatShare(rest, tree.total[root])} is in blocks that are too small for this graph.`;
+    const hidden = `${formatShare(rest, tree.total[root])} is in frames that are too small for this graph.`;
     return { rows, stale, missing: `${hidden} To list their functions, increase the number of nodes (Display).` };
   }
   return { rows, stale, missing: '' };

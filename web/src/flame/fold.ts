@@ -69,7 +69,7 @@ export function fold(whole: FlameTree, own?: ReadonlySet<string>): Folded | null
 }
 
 /** Lists the nodes that the frames of a chain call outside of the chain, from left to right. */
-function calleesOf(tree: FlameTree, chain: number[]): number[] {
+export function calleesOf(tree: FlameTree, chain: number[]): number[] {
   const callees: number[] = [];
   chain.forEach((node, i) => {
     const [first, end] = childrenOf(tree, node);

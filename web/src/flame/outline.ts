@@ -1,9 +1,14 @@
 // Lists the nodes of a tree as the rows of a table that unfolds: depth first, and the costliest callee first.
 
+import { calleesOf } from './fold';
 import { childrenOf, pathOf, type FlameTree } from './tree';
 
 export interface OutlineRow {
   node: number;
+  /** The frames that the row stands for, which begin with `node`. There are several in a folded run. */
+  run: number[];
+  /** The node of the row under which it is listed, or -1. */
+  caller: number;
   /** The number of its callers in the table. */
   level: number;
   hasChildren: boolean;
@@ -20,17 +25,28 @@ export function sortedChildren(tree: FlameTree, node: number): number[] {
   return children.sort((a, b) => tree.total[b] - tree.total[a]);
 }
 
-/** Lists `root` and what is unfolded below it. It uses no recursion, because a stack can have thousands of frames. */
-export function listRows(tree: FlameTree, root: number, isOpen: (node: number) => boolean): OutlineRow[] {
+/**
+ * Lists `root` and what is unfolded below it. `runAt` returns the frames that share the row of a node. It uses no
+ * recursion, because a stack can have thousands of frames.
+ */
+export function listRows(
+  tree: FlameTree,
+  root: number,
+  isOpen: (node: number) => boolean,
+  runAt: (node: number) => number[] = (node) => [node],
+): OutlineRow[] {
   const rows: OutlineRow[] = [];
-  const waiting = [root];
-  for (let node = waiting.pop(); node !== undefined; node = waiting.pop()) {
+  const waiting = [{ node: root, caller: -1, level: 0 }];
+  for (let place = waiting.pop(); place; place = waiting.pop()) {
+    const { node, level } = place;
+    const run = node === root ? [root] : runAt(node);
     const [first, end] = childrenOf(tree, node);
     const hasChildren = first < end;
-    const row = { node, level: tree.depth[node] - tree.depth[root], hasChildren, isOpen: hasChildren && isOpen(node) };
+    const row = { ...place, run, hasChildren, isOpen: hasChildren && isOpen(node) };
     rows.push(row);
     if (!row.isOpen) continue;
-    for (const child of sortedChildren(tree, node).reverse()) waiting.push(child);
+    const callees = calleesOf(tree, run).sort((a, b) => tree.total[b] - tree.total[a]);
+    for (const callee of callees.reverse()) waiting.push({ node: callee, caller: node, level: level + 1 });
   }
   return rows;
 }

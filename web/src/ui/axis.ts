@@ -1,5 +1,6 @@
 // The labels of the axes of charts: values with their unit, and times with their date.
 
+import { nameBusyUnit } from '../data/amount';
 import { localDate, localTime, type Instants } from '../data/time';
 import { parseType } from '../data/types';
 import { formatValue, readingColumn } from '../data/units';
@@ -8,7 +9,7 @@ const DAY_MS = 8.64e7;
 
 /** A value on an axis, with its unit and without trailing zeros: `0.5 cores`, `4 MiB/s`. */
 export const axisValue = (value: number, unit: string): string =>
-  value === 0 ? '0' : trimmed(formatValue(value, unit));
+  nameBusyUnit(unit) || value === 0 ? axisValues([value], unit)[0] : trimmed(formatValue(value, unit));
 
 /** The same for all values of an axis, which get one unit. */
 export function axisValues(values: number[], unit: string): string[] {
@@ -20,7 +21,8 @@ function trimmed(text: string): string {
   return text
     .replace(/(\.\d*?)0+(?!\d)/, '$1')
     .replace(/\.(?!\d)/, '')
-    .replace(/^1 cores$/, '1 core');
+    .replace(/^1 cores$/, '1 core')
+    .replace(' threads waiting', '');
 }
 
 /** Returns the smallest step of at least `least` that is 1, 2 or 5 times a power of ten. */
@@ -51,6 +53,7 @@ export function axisSplits(highest: number, step: number, unit: string): number[
 
 /** What an axis of plain numbers counts, such as `goroutines` or `objects/s`; '' if its values carry their unit. */
 export function axisCaption(unit: string, typeId: string): string {
+  if (unit === 'seconds/s') return nameBusyUnit(unit);
   if (unit !== 'count' && unit !== 'count/s') return '';
   const name =
     parseType(typeId)

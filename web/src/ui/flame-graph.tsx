@@ -110,7 +110,7 @@ function useControls(props: Props) {
     const name = nameOf(node);
     if (isFold(name)) return [{ text: 'Unfold', run: () => focus(node) }];
     return [
-      { text: 'Focus block', run: () => focus(node) },
+      { text: 'Focus frame', run: () => focus(node) },
       ...(onSandwich ? [{ text: 'Callers and callees', run: () => onSandwich(name) }] : []),
       ...(menuOf?.(node) ?? []),
       { text: 'Copy name', run: () => void copy(name) },

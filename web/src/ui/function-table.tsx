@@ -2,6 +2,7 @@
 // rendered.
 
 import { useLayoutEffect, useMemo, useRef, useState, type KeyboardEvent, type RefObject } from 'react';
+import { nameBusyUnit } from '../data/amount';
 import type { Place } from '../data/readings';
 import { usePage } from '../data/state';
 import {
@@ -13,6 +14,7 @@ import {
   formatSigned,
   formatValue,
   readingColumn,
+  splitBusyUnit,
 } from '../data/units';
 import { confirmedChanges } from '../flame/color';
 import { callersWithSameCosts, change, sortRows, type FunctionRow, type SortKey } from '../flame/functions';
@@ -37,7 +39,10 @@ export interface ValueStyle {
   unit: string;
   /** Whether each value has the digits that the server writes. Otherwise all have the same decimals. */
   isReading: boolean;
-  isPerProcess: boolean;
+  /** Whose costs the values are, such as `per process`. It can be empty. */
+  scope: string;
+  /** The heading of the self cost, which says whether it includes libraries. */
+  selfHeading: string;
   /** Whether there is room for a column of costs per year. Otherwise they show on hover. */
   isWide: boolean;
 }
@@ -146,7 +151,7 @@ export function FunctionTable({ content, values, stale, search, choose, open }: 
   const classes = classNames('table', {
     double: sides !== null,
     values: sides !== null && !sides.byShare,
-    'long-values': ['bytes/s', 'seconds/s'].includes(unit) || columnName(whole, unit) === 'microcores',
+    'long-values': unit === 'bytes/s',
     stale,
   });
   return (
@@ -206,10 +211,11 @@ export function FunctionTable({ content, values, stale, search, choose, open }: 
 type YearlyColumn = 'self' | 'total' | null;
 
 /** Returns what the head says about all values, so that the cells need not repeat it. */
-function unitRemark({ tree: { sides, total }, root }: TableContent, { unit, isPerProcess }: ValueStyle): string {
+function unitRemark({ tree: { sides } }: TableContent, { unit, scope, isWide }: ValueStyle): string {
   if (sides) return sides.byShare ? '' : `in ${columnName(Math.max(sides.leftTicks, sides.rightTicks), unit)}`;
-  if (isPerProcess) return 'per process';
-  return columnName(total[root], unit) === 'cores' ? 'in cores' : '';
+  // Beside a flame graph, the head has no room for both a long unit and the scope.
+  const [shortUnit] = nameBusyUnit(unit).split(' ');
+  return [scope && !isWide ? shortUnit : nameBusyUnit(unit), scope].filter(Boolean).join(', ');
 }
 
 interface HeadProps {
@@ -223,6 +229,7 @@ function Head({ content, values, sortKey, yearly }: HeadProps) {
   const { tree, heading } = content;
   const { state, update } = usePage();
   const remark = unitRemark(content, values);
+  const texts: Partial<Record<SortKey, string>> = { name: heading, self: values.selfHeading };
   const [direction, arrow] = state.ascending ? (['ascending', '↑'] as const) : (['descending', '↓'] as const);
   // Names begin at A, and numbers with the largest. A second click reverses the order.
   const sortBy = (key: SortKey) =>
@@ -237,8 +244,12 @@ function Head({ content, values, sortKey, yearly }: HeadProps) {
           className={key === 'name' ? 'cell name' : 'cell number'}
         >
           <button type="button" tabIndex={-1} onClick={() => sortBy(key)}>
-            {key === 'name' ? heading : text}
-            {key === 'name' && remark && <span className="column-unit">{remark}</span>}
+            {texts[key] ?? text}
+            {key === 'name' && remark && (
+              <span className="column-unit" title={remark}>
+                {remark}
+              </span>
+            )}
             <span className="sort" aria-hidden="true">
               {key === sortKey ? arrow : ''}
             </span>
@@ -247,7 +258,7 @@ function Head({ content, values, sortKey, yearly }: HeadProps) {
       ))}
       {yearly && (
         <div role="columnheader" className="cell number yearly">
-          {yearly === 'self' ? 'Self' : 'Total'} per year
+          {texts[yearly] ?? 'Total'} per year
         </div>
       )}
     </div>
@@ -327,14 +338,14 @@ interface ValueProps {
 }
 
 function Value({ value, whole, unit, text, yearly }: ValueProps) {
-  // The head of the table says "in cores", which leaves more room for names.
-  const [shown, cores] = text.split(/(?= cores$)/);
+  // The head of the table names cores and threads, which leaves more room for names.
+  const [shown, saidAbove] = splitBusyUnit(text);
   return (
     <div role="cell" className="cell number" title={yearly && `About ${yearly} a year`}>
       <span className="share-bar" style={{ transform: `scaleX(${Math.min(1, value / whole)})` }} aria-hidden="true" />
       <span className="value">
         {text.startsWith('<') ? <span title={formatValue(value, unit)}>{shown}</span> : shown}
-        {cores && <span className="said-above">{cores}</span>}
+        {saidAbove && <span className="said-above">{saidAbove}</span>}
       </span>
       <span className="share">{formatShare(value, whole)}</span>
     </div>

@@ -91,7 +91,7 @@ export function LevelChart({
       </p>
       <p className="level-text muted">
         <span>{usual !== null && `usually ${format(usual)}`}</span>
-        <span>up to {format(Math.max(...series.map(Number)))}</span>
+        <span>up to {format(Math.max(...series.map(Number))).replace(' waiting', '')}</span>
       </p>
     </>
   );

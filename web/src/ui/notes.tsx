@@ -2,8 +2,8 @@
 
 import type { Note } from '../data/readings';
 
-/** Each list says by itself how many rows it leaves out. */
-const OF_LISTS = 'rows_left_out';
+/** Each list says by itself how many rows it leaves out, and the terms of a filter of stacks are on the page. */
+const SAID_ELSEWHERE = ['rows_left_out', 'stacks_left_out'];
 /** These notes explain a complete result. All others mean that data is missing. */
 const HARMLESS = ['partial_coverage', 'mix_changed', 'no_duration', 'sampled', 'estimated_stacks'];
 
@@ -11,7 +11,9 @@ const HARMLESS = ['partial_coverage', 'mix_changed', 'no_duration', 'sampled', '
 const identify = ({ kind, text }: Note): string => (kind === 'range_cut' ? text.replace(/\d{4}-\S+Z/, '') : text);
 
 export function Notes({ notes }: { notes: readonly Note[] | undefined }) {
-  const shown = new Map((notes ?? []).filter(({ kind }) => kind !== OF_LISTS).map((note) => [identify(note), note]));
+  const shown = new Map(
+    (notes ?? []).filter(({ kind }) => !SAID_ELSEWHERE.includes(kind)).map((note) => [identify(note), note]),
+  );
   if (!shown.size) return null;
   return (
     <ul className="notes" aria-label="Notes on these numbers">

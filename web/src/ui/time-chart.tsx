@@ -23,6 +23,8 @@ interface Props {
   unit: string;
   /** The profile type, which says what a unit of `count` counts. */
   type?: string;
+  /** Whose costs the values are, such as `per pod`. */
+  scope?: string;
   range: Instants;
   step: number;
   theme: Theme;
@@ -125,7 +127,7 @@ export function TimeChart(props: Props) {
     event.preventDefault();
     event.stopPropagation();
   };
-  const caption = axisCaption(unit, props.type ?? '');
+  const caption = [axisCaption(unit, props.type ?? ''), props.scope].filter(Boolean).join(' ');
   return (
     <div
       className="chart"

@@ -9,13 +9,13 @@ import { isEmpty, nodeKey } from '../flame/tree';
 import { ExportMenu } from '../ui/export-menu';
 import type { FlameHandle } from '../ui/flame-graph';
 import { loadedOnUse } from '../ui/loaded-on-use';
-import { Segmented } from '../ui/segmented';
 import { StackTools } from '../ui/stack-filter';
 import { Crumbs } from './analysis/crumbs';
 import { exportItems } from './analysis/exports';
 import { GraphPane } from './analysis/graph-pane';
 import { Options } from './analysis/options';
-import { availablePanes, COMPACT_PANES, layoutClassOf, showsAllStacks, showsOneFunction } from './analysis/panes';
+import { PaneChoice } from './analysis/pane-choice';
+import { availablePanes, layoutClassOf, showsAllStacks, showsOneFunction } from './analysis/panes';
 import { SearchBox } from './analysis/search-box';
 import { lookOf, useShownTree, type AnalysisProps, type ShownTree } from './analysis/shown-tree';
 import { TablePane, useListing, type Listing } from './analysis/table-pane';
@@ -41,18 +41,17 @@ export function Analysis(analysis: AnalysisProps) {
   const split = useSetting('split');
   if (isEmpty(shown.original)) return null;
 
-  const offered = panes.filter(({ value }) => !isCompact || value === pane || COMPACT_PANES.includes(value));
   const hasTable = !['flame', 'tree', 'calls', 'changes'].includes(pane);
   const canvases = () => Object.values(handles).flatMap((handle) => handle.current?.canvas() ?? []);
   const focusOn = (func: string): Partial<State> => {
     const node = heaviestNode(shown.tree, func);
-    if (node < 0) notify('The block is too small for this graph: increase the number of nodes (Display)');
+    if (node < 0) notify('The frame is too small for this graph: increase the number of nodes (Display)');
     return { func, focus: node > 0 ? nodeKey(shown.tree, node) : '' };
   };
   return (
     <section className={stale ? 'analysis stale' : 'analysis'} aria-label="Flame graph and table">
       <div className="tools">
-        <Segmented label="Pane" value={pane} options={offered} choose={(value) => update({ pane: value })} />
+        <PaneChoice panes={panes} pane={pane} isCompact={isCompact} choose={(value) => update({ pane: value })} />
         <SearchBox analysis={analysis} shown={shown} listing={listing} />
         <span className="spacer" />
         {!second && !isCompact && <StackTools />}
@@ -105,7 +104,7 @@ function MainPane({ analysis, shown, listing: { rows, ownRows }, pane, handles }
       return null;
     case 'tree':
       // A new search unfolds the tree anew.
-      return <CallTree key={query} shown={shown} places={analysis.places} />;
+      return <CallTree key={query} shown={shown} places={analysis.places} ownRows={analysis.graph?.ownTable?.rows} />;
     case 'lines': {
       if (!linesSource) return analysis.lines?.(func);
       const isOwnCode = ownRows?.some(({ label }) => label === func);

@@ -2,8 +2,12 @@
 // visible rows are rendered.
 
 import { useId, useLayoutEffect, useMemo, useRef, type KeyboardEvent } from 'react';
+import { nameBusyUnit } from '../data/amount';
 import type { Place } from '../data/readings';
+import { nameSelfCost } from '../data/stacks';
 import { usePage } from '../data/state';
+import { shortName } from '../flame/draw';
+import type { FunctionRow } from '../flame/functions';
 import type { OutlineRow } from '../flame/outline';
 import { classNames } from '../ui/class-names';
 import { Icon } from '../ui/icons';
@@ -23,13 +27,23 @@ const ROW_WIDTH = 860;
 interface Props {
   shown: ShownTree;
   places?: ReadonlyMap<string, Place>;
+  /** The service's own functions, if they are known. */
+  ownRows?: FunctionRow[];
 }
 
-export function CallTree({ shown: { tree, zoom: root, unit, found }, places }: Props) {
+export function CallTree({ shown: { tree, zoom: root, unit, found }, places, ownRows }: Props) {
   const { state, update } = usePage();
-  const outline = useOutline({ tree, root, found, marked: state.func });
+  const ownNames = useMemo(
+    () => (state.fold && ownRows ? new Set(ownRows.map(({ label }) => label)) : undefined),
+    [state.fold, ownRows],
+  );
+  const outline = useOutline({ tree, root, found, marked: state.func, ownNames });
   const { rows, active } = outline;
-  const columns = useMemo(() => columnsOf(tree, root, unit), [tree, root, unit]);
+  const columns = useMemo(
+    () => columnsOf(tree, root, unit, nameSelfCost(state.stacks)),
+    [tree, root, unit, state.stacks],
+  );
+  const busyUnit = tree.sides?.byShare ? '' : nameBusyUnit(unit);
   const id = useId();
 
   const scroller = useRef<HTMLDivElement>(null);
@@ -47,16 +61,19 @@ export function CallTree({ shown: { tree, zoom: root, unit, found }, places }: P
   const functionOf = (node: number) => (node > 0 ? nameOf(node) : '');
   const onKeyDown = (event: KeyboardEvent) => {
     if (event.ctrlKey || event.metaKey || event.altKey) return;
-    const func = functionOf(rows[active].node);
-    if (event.key === 'Enter') update({ func: func === state.func ? '' : func }, 'replace');
+    const { node, run } = rows[active];
+    const func = functionOf(node);
+    if (event.key === 'Enter' && run.length > 1) outline.spreadRun(run);
+    else if (event.key === 'Enter') update({ func: func === state.func ? '' : func }, 'replace');
     else if (event.key === 's') update({ pane: 'sandwich', func });
     else if (!handleKey(event, tree, outline)) return;
     event.preventDefault();
     event.stopPropagation();
   };
-  const onClick = ({ node, isOpen }: OutlineRow) => {
+  const onClick = ({ node, run, isOpen }: OutlineRow) => {
     outline.activate(node);
-    outline.setOpen([node], !isOpen);
+    if (run.length > 1 && isOpen) outline.spreadRun(run);
+    else outline.setOpen([node], !isOpen);
   };
 
   return (
@@ -79,6 +96,7 @@ export function CallTree({ shown: { tree, zoom: root, unit, found }, places }: P
           ))}
           <div role="columnheader" className="cell">
             Calls
+            {busyUnit && <span className="column-unit">costs in {busyUnit}</span>}
           </div>
         </div>
         <div style={{ height, minWidth: deepest * INDENT + ROW_WIDTH }} role="rowgroup">
@@ -100,10 +118,10 @@ export function CallTree({ shown: { tree, zoom: root, unit, found }, places }: P
               >
                 {columns.map(({ heading, textOf }) => (
                   <div key={heading} role="gridcell" className="cell number">
-                    {textOf(row.node)}
+                    {textOf(row.node, row.run)}
                   </div>
                 ))}
-                <CallCell row={row} name={nameOf(row.node)} place={places?.get(nameOf(row.node))} />
+                <CallCell row={row} names={row.run.map(nameOf)} place={places?.get(nameOf(row.node))} />
               </div>
             ))}
           </div>
@@ -113,12 +131,21 @@ export function CallTree({ shown: { tree, zoom: root, unit, found }, places }: P
   );
 }
 
-function CallCell({ row, name, place }: { row: OutlineRow; name: string; place?: Place }) {
+function CallCell({ row, names, place }: { row: OutlineRow; names: string[]; place?: Place }) {
+  const [name] = names;
   return (
     <div role="gridcell" className="cell call" style={{ marginLeft: row.level * INDENT }}>
       <span className="twisty">{row.hasChildren && <Icon name="chevron" />}</span>
-      <span data-name={name}>{name}</span>
-      {place && <span className="name-file">{fileLine(place)}</span>}
+      {names.length > 1 ? (
+        <span className="muted library-run" title={`Click to show them:\n${names.join('\n')}`}>
+          {names.length} library frames, {shortName(name)} … {shortName(names.at(-1)!)}
+        </span>
+      ) : (
+        <>
+          <span data-name={name}>{name}</span>
+          {place && <span className="name-file">{fileLine(place)}</span>}
+        </>
+      )}
     </div>
   );
 }

@@ -21,15 +21,12 @@ import { ChangeTable, formatRelative, type ChangeKey } from '../ui/change-table'
 import { CostChoice } from '../ui/cost-choice';
 import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
-import { LinkedNames } from '../ui/linked-names';
 import { Notice } from '../ui/notice';
 
 /** The maximum number of functions in each list. */
 const LIMIT = 200;
 /** The maximum number of functions in the copied Markdown, which is meant to be read. */
 const COPIED = 20;
-/** The maximum length of a name within the sentence. The table has the full name. */
-const NAME_MAX = 60;
 const COLUMNS: ChangeKey[] = ['name', 'left', 'right', 'change', 'p'];
 
 const optionsOf = ({ sure, least, load }: State, by: CompareOptions['by']): CompareOptions => ({
@@ -91,7 +88,7 @@ export function Changes({ left, right, result: answer, open }: Props) {
       <GraphState query={answer}>
         {found && (
           <div className="change-scroll">
-            <Verdict result={found} open={open} />
+            <Verdict result={found} />
             {rows.length > 0 && (
               <ChangeTable
                 rows={rows}
@@ -174,15 +171,13 @@ interface Words {
   text: string;
 }
 
-function Verdict({ result, open }: { result: Comparison; open: (name: string) => void }) {
+/** The page has its summary at the top. Above a table, a second one would only keep the user from it. */
+function Verdict({ result }: { result: Comparison }) {
   const { title, text } = verdict(result);
-  const names = result.changed.slice(0, 1).map(({ name }) => name);
   return (
     <div className="verdict" role="status">
       <h3>{title}</h3>
-      <p>
-        <LinkedNames text={text} names={names} open={open} />
-      </p>
+      {result.changed_count === 0 && <p>{text}</p>}
     </div>
   );
 }
@@ -198,7 +193,7 @@ function costs(
 
 /** Says what the test found, and on which data. */
 export function verdict(found: Comparison): Words {
-  const { asked, sides, tested, changed, changed_count: changedCount } = found;
+  const { asked, sides, tested, changed_count: changedCount } = found;
   const counts = `${formatCount(sides[0].profiles)} and ${formatCount(sides[1].profiles)} profiles`;
   if (tested === 0 && found.unjudged_count === 0)
     return { title: 'No functions here', text: `There are ${counts}, and no samples with names in them.` };
@@ -221,17 +216,15 @@ export function verdict(found: Comparison): Words {
       text: `Over ${counts}, ${subject} ${result}. More processes and longer ranges show smaller changes.`,
     };
   }
-  const largest = `${clipped(shortName(changed[0].name))}, ${costs(changed[0], found)}${perWhat(found)} ${basis}`;
   const risk = `the chance that any of them is a false alarm is at most ${percent(1 - asked.confidence)} %`;
   return {
     title: `${formatCount(changedCount)} of ${functions} changed${size} beyond the noise`,
-    text: `Most of all ${largest}. Over ${counts}, ${risk}.`,
+    text: `Costs are${perWhat(found)} ${basis}. Over ${counts}, ${risk}.`,
   };
 }
 
 /** Converts a fraction to percent, and rounds away the error of the multiplication. */
 const percent = (part: number) => Number((part * 100).toFixed(3));
-const clipped = (name: string) => (name.length > NAME_MAX ? `${name.slice(0, NAME_MAX - 1)}…` : name);
 const capital = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
 
 /** Says what the table leaves out. */
@@ -239,6 +232,7 @@ function Rest({ of }: { of: Comparison }) {
   const more = of.changed_count - of.changed.length;
   return (
     <div className="change-rest">
+      {of.changed_count > 0 && <p className="hint">{verdict(of).text}</p>}
       {more > 0 && (
         <p className="hint">
           {more === 1 ? 'One more function' : `${formatCount(more)} more functions`} changed by less.

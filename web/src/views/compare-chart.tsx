@@ -1,7 +1,7 @@
 // The cost of both sides of a comparison over time, in one chart.
 
 import { useMemo } from 'react';
-import { stepsOf } from '../data/lines';
+import { lineOf, seriesPart, type Steps } from '../data/lines';
 import { readings, type Report } from '../data/readings';
 import type { SideQuery } from '../data/sides';
 import { usePage } from '../data/state';
@@ -34,11 +34,9 @@ export function placeSides(left: Instants, right: Instants): Placement {
   return { range, seconds, shift: stepsMoved * 1000 * seconds };
 }
 
-function stepsOfSide(report: Report, shift: number, perProcess: boolean) {
-  const { times, values } = stepsOf(report, report.series);
-  const { value: together, per_process: each } = report.total;
-  const scale = perProcess && together > 0 ? each / together : 1;
-  return { times: times.map((time) => time + shift), values: values.map((value) => value * scale) };
+function stepsOfSide(report: Report, shift: number): Steps {
+  const line = lineOf(report, report.per_process_series ?? report.series);
+  return { ...line, times: line.times.map((time) => time + shift) };
 }
 
 interface Props {
@@ -53,10 +51,10 @@ interface Props {
 
 export function BothSidesChart({ left, right, sidesKey, perProcess, theme }: Props) {
   const { tenant } = usePage().state;
-  const { data } = useQuery('the time series', `both sides|${sidesKey}`, async (signal) => {
+  const { data } = useQuery('the time series', `both sides|${sidesKey}|${perProcess}`, async (signal) => {
     const placement = placeSides(left, right);
     const read = (side: SideQuery) =>
-      readings(side, { include: ['series'], step: placement.seconds }, { tenant, signal });
+      readings(side, { include: [seriesPart(perProcess)], step: placement.seconds }, { tenant, signal });
     return { ...placement, reports: await Promise.all([left, right].map(read)) };
   });
   const lines = useMemo((): Line[] => {
@@ -66,11 +64,11 @@ export function BothSidesChart({ left, right, sidesKey, perProcess, theme }: Pro
       {
         label: data.shift ? `${TITLES.left}, moved in time` : TITLES.left,
         color: COLORS.left[theme],
-        ...stepsOfSide(before, data.shift, perProcess),
+        ...stepsOfSide(before, data.shift),
       },
-      { label: TITLES.right, color: COLORS.right[theme], ...stepsOfSide(after, 0, perProcess) },
+      { label: TITLES.right, color: COLORS.right[theme], ...stepsOfSide(after, 0) },
     ];
-  }, [data, perProcess, theme]);
+  }, [data, theme]);
   const report = data?.reports[1];
   return (
     <section className="card both-sides" aria-label="Both sides over time">
@@ -81,7 +79,8 @@ export function BothSidesChart({ left, right, sidesKey, perProcess, theme }: Pro
         range={data?.range ?? right}
         step={(report?.step_ms ?? 60_000) / 1000}
         theme={theme}
-        label={perProcess ? 'Cost per pod' : 'Cost'}
+        label={report?.per_process_series ? 'Cost per pod' : 'Cost'}
+        scope={report?.per_process_series && 'per pod'}
         height={74}
       />
     </section>

@@ -5,7 +5,7 @@ import type { Query } from '../data/api';
 import { useBackdrop } from '../data/backdrop';
 import { kindLabel, kindOf, kindsOf, NO_KINDS, typeFields, typeOfSameKind, type Kind } from '../data/kinds';
 import { chartOf } from '../data/lines';
-import { readings, type Reading } from '../data/readings';
+import { readings } from '../data/readings';
 import { queryKey } from '../data/selection';
 import { selector, serviceLabel } from '../data/selector';
 import { sideRange, type SideQuery, type Which } from '../data/sides';
@@ -166,7 +166,7 @@ function SidePanel(props: PanelProps) {
       </div>
       <SideChoices {...props} />
       <div className="side-chart" title={describeRange(value, now)}>
-        <SideChart {...props} total={total} />
+        <SideChart {...props} />
       </div>
     </section>
   );
@@ -230,13 +230,7 @@ function SideChoices({ which, chosen: { query, kinds }, other, shared: { whole, 
   );
 }
 
-function SideChart({
-  which,
-  chosen: { query, key },
-  shared,
-  scale,
-  total,
-}: PanelProps & { total: Reading | undefined }) {
+function SideChart({ which, chosen: { query, key }, shared, scale }: PanelProps) {
   const { whole, theme, perProcess } = shared;
   const { top, setTop } = scale;
   const { state, now } = usePage();
@@ -244,20 +238,15 @@ function SideChart({
   const set = useSetSide(which);
   // A side that lies elsewhere in time charts its own range.
   const charted = query.start >= whole.start && query.end <= whole.end ? { ...query, ...whole } : query;
-  const answer = useQuery('the time series', key && `side|${queryKey(state.tenant, charted)}`, (signal) =>
-    chartOf(charted, POINTS, {}, now, { tenant: state.tenant, signal }),
+  const answer = useQuery('the time series', key && `side|${queryKey(state.tenant, charted)}|${perProcess}`, (signal) =>
+    chartOf(charted, POINTS, { perProcess }, now, { tenant: state.tenant, signal }),
   );
   const chart = answer.data;
-  const backdrop = useBackdrop(charted, { step: chart?.step, showsTotal: true });
-  const lines: Line[] = useMemo(
-    () => (chart?.lines ?? []).map(({ times, values }) => ({ label: title, times, values })),
-    [chart, title],
-  );
-  // A rate is that of all processes. The axis keeps it, but reaches so high that equal heights are equal costs per
-  // process.
-  const processes = perProcess && total && total.per_process > 0 ? total.value / total.per_process : 1;
+  // The line of a week earlier is that of all processes.
+  const backdrop = useBackdrop(charted, { step: chart?.step, showsTotal: !perProcess });
+  const lines: Line[] = useMemo(() => (chart?.lines ?? []).map((line) => ({ ...line, label: title })), [chart, title]);
   const earlier = backdrop.earlier?.unit === chart?.unit ? (backdrop.earlier?.values ?? []) : [];
-  const highest = Math.max(0, ...lines.flatMap(({ values }) => values), ...earlier.map(Number)) / processes;
+  const highest = Math.max(0, ...lines.flatMap(({ values }) => values), ...earlier.map(Number));
   useEffect(() => setTop(which, highest), [setTop, which, highest]);
   const color = COLORS[which][theme];
   const span = charted.end - charted.start || 1;
@@ -269,7 +258,8 @@ function SideChart({
         type={query.type}
         range={charted}
         step={chart?.step ?? 60}
-        top={top * processes}
+        top={top}
+        scope={perProcess ? 'per pod' : ''}
         unfinished={chart?.unfinished}
         backdrop={backdrop}
         theme={theme}

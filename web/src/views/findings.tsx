@@ -152,13 +152,17 @@ function Releases() {
   const releases = useReleases(true);
   const { data, error, stale } = releases;
   const search = state.find.trim();
-  const rows = filterRows(data?.releases ?? [], search).map((release) => (
+  const judged = data?.releases.filter((release) => !release.is_first_version) ?? [];
+  const rows = filterRows(judged, search).map((release) => (
     <ReleaseRow
       key={JSON.stringify([release.tenant, release.service, release.version, release.since_ms])}
       release={release}
     />
   ));
-  const line = data && !error && countText(search ? rows.length : data.total, 'releases', search);
+  const line =
+    data &&
+    !error &&
+    countText(search ? rows.length : data.total - data.releases.length + judged.length, 'releases', search);
   return (
     <Card isStale={stale && !error} status={line && <Status line={line} />}>
       <ReleasesProblem releases={releases} />

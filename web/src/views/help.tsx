@@ -34,14 +34,14 @@ export const KEYS: { group: string; keys: [string, string][] }[] = [
   {
     group: 'Flame graph',
     keys: [
-      ['Arrows', 'Move between blocks'],
-      ['Enter', 'Focus the block'],
+      ['Arrows', 'Move between frames'],
+      ['Enter', 'Focus the frame'],
       ['Backspace', 'Focus its parent'],
       ['+ −', 'Zoom in, out'],
       ['Shift ← →', 'Move the picture'],
       ['Esc', 'Whole graph'],
       ['s', 'Callers and callees'],
-      ['Shift F10', 'Menu of the block'],
+      ['Shift F10', 'Menu of the frame'],
       ['Ctrl wheel', 'Zoom; drag to move'],
     ],
   },
@@ -49,7 +49,7 @@ export const KEYS: { group: string; keys: [string, string][] }[] = [
     group: 'Table',
     keys: [
       ['Arrows', 'Move'],
-      ['Enter', 'Mark its blocks'],
+      ['Enter', 'Mark its frames'],
       ['s', 'Callers and callees'],
     ],
   },

@@ -4,6 +4,7 @@ import { Fragment, useState } from 'react';
 import { readings, type Amount, type LineRow, type Report } from '../data/readings';
 import { useSetting } from '../data/settings';
 import { sourceLink } from '../data/sources';
+import { nameSelfCost } from '../data/stacks';
 import { usePage } from '../data/state';
 import { valueOf, type Source } from '../data/tables';
 import { formatShare, readingColumn } from '../data/units';
@@ -35,7 +36,8 @@ export function Lines({ func, source, unit }: { func: string; source: Source; un
   const format = readingColumn(totals ?? [], unit);
   const textOf: AmountText = (amount, side) =>
     sides?.byShare ? formatShare(amount.share, 1) : format(valueOf(amount, side, source));
-  return <LineTables func={func} owner={service} answer={answer} textOf={textOf} />;
+  const selfHeading = nameSelfCost(queries[0].stacks ?? '');
+  return <LineTables func={func} owner={service} answer={answer} textOf={textOf} selfHeading={selfHeading} />;
 }
 
 /** Writes a cost of the side with this index. */
@@ -47,10 +49,11 @@ interface TablesProps {
   owner: string;
   answer: QueryState<LinesOfSide[]>;
   textOf: AmountText;
+  selfHeading?: string;
 }
 
 /** Shows one table per source file. In a comparison, it has the columns of both sides. */
-export function LineTables({ func, owner, answer, textOf }: TablesProps) {
+export function LineTables({ func, owner, answer, textOf, selfHeading = 'Self' }: TablesProps) {
   const sides = answer.data?.map(({ lines = [] }) => lines) ?? [];
   const lines = sides.flat();
   const notes = answer.data?.flatMap((side) => side.notes).filter(({ kind }) => kind === 'several_versions') ?? [];
@@ -70,6 +73,7 @@ export function LineTables({ func, owner, answer, textOf }: TablesProps) {
                   id={`${owner}|${file}`}
                   func={func}
                   textOf={textOf}
+                  selfHeading={selfHeading}
                   sides={sides.map((rows) => rows.filter((row) => row.file === file))}
                 />
               ))
@@ -92,10 +96,11 @@ interface ListingProps {
   func: string;
   /** The lines of each side in one file. At least one side has some. */
   sides: LineRow[][];
+  selfHeading: string;
   textOf: AmountText;
 }
 
-function Listing({ id, func, sides, textOf }: ListingProps) {
+function Listing({ id, func, sides, textOf, selfHeading }: ListingProps) {
   const cost = (amount: Amount | undefined, side: number) => (amount?.sum ? textOf(amount, side) : '');
   // An edit moves the lines, so the source and the highlights are those of the last side that has this file.
   const shownSide = sides.findLastIndex((each) => each.length > 0);
@@ -140,7 +145,7 @@ function Listing({ id, func, sides, textOf }: ListingProps) {
         </p>
       )}
       <table>
-        <Head sideCount={sides.length} hasSource={text.length > 0} />
+        <Head sideCount={sides.length} hasSource={text.length > 0} selfHeading={selfHeading} />
         <tbody>
           {numbers.map((line) => {
             const row = byLine[shownSide].get(line);
@@ -175,8 +180,8 @@ function Listing({ id, func, sides, textOf }: ListingProps) {
   );
 }
 
-function Head({ sideCount, hasSource }: { sideCount: number; hasSource: boolean }) {
-  const costs = SIDES.slice(0, sideCount).flatMap(() => ['Self', 'Total']);
+function Head({ sideCount, hasSource, selfHeading }: { sideCount: number; hasSource: boolean; selfHeading: string }) {
+  const costs = SIDES.slice(0, sideCount).flatMap(() => [selfHeading, 'Total']);
   return (
     <thead>
       {sideCount > 1 && (

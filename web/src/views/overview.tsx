@@ -8,14 +8,14 @@ import {
   type Lead,
   type Overview as Answer,
 } from '../data/overview';
+import { nameBusyUnit } from '../data/amount';
 import type { SmallSeries } from '../data/finding-chart';
 import { useKeptRows } from '../data/dismissals';
 import { findById } from '../data/findings';
 import { NO_KINDS } from '../data/kinds';
 import { selector } from '../data/selector';
 import { usePage } from '../data/state';
-import type { Instants } from '../data/time';
-import { readingColumn, readingText } from '../data/units';
+import { readingColumn, splitBusyUnit } from '../data/units';
 import { useQuery } from '../data/use-query';
 import { classNames } from '../ui/class-names';
 import { FindingRow } from '../ui/finding-row';
@@ -72,10 +72,9 @@ export function Overview() {
 }
 
 function StandingOut({ overview, kinds }: { overview: Answer; kinds: KindOverview[] }) {
-  const { service, releases } = overview;
+  const { service, releases, notable_versions: notable = [] } = overview;
   const [findings, keep] = useKeptRows(overview.findings, overview);
   const leads = leadsWithoutFinding(overview);
-  const range = useRange();
   const [urgent, advice] = [
     findings.filter(({ kind }) => kind !== 'advice'),
     findings.filter(({ kind }) => kind === 'advice'),
@@ -90,9 +89,11 @@ function StandingOut({ overview, kinds }: { overview: Answer; kinds: KindOvervie
   const rows = [
     ...urgent.map(findingRow),
     ...leads.map(leadRow),
-    ...releasesWorthListing(releases, range).map((release) => (
-      <ReleaseRow key={`${release.tenant} ${release.version} ${release.since_ms}`} release={release} />
-    )),
+    ...releases
+      .filter(({ version }) => notable.includes(version))
+      .map((release) => (
+        <ReleaseRow key={`${release.tenant} ${release.version} ${release.since_ms}`} release={release} />
+      )),
     ...advice.map(findingRow),
   ];
   return (
@@ -130,18 +131,6 @@ export function textWithoutLeads({
   return isCompared ? `Nothing stands out. ${compared}` : compared;
 }
 
-/**
- * A release with an open regression is listed as that finding. One that passed is news only if it is the newest, and
- * began within the range.
- */
-export function releasesWorthListing(releases: Answer['releases'], { start, end }: Instants): Answer['releases'] {
-  const newest = Math.max(...releases.map(({ since_ms: since }) => since).filter((since) => since <= end));
-  return releases.filter(
-    ({ finding, verdict, since_ms: since }) =>
-      finding?.state !== 'open' && (verdict !== 'pass' || (since === newest && since >= start)),
-  );
-}
-
 /** Returns the start of each release, by the background check or by a lead. */
 function listReleases({ releases, leads }: Answer): ChartRelease[] {
   const ofLeads = leads.flatMap(({ kind, since_ms: since }) =>
@@ -155,6 +144,10 @@ function listReleases({ releases, leads }: Answer): ChartRelease[] {
 function KindCard({ card, releases }: { card: Card; releases: ChartRelease[] }) {
   const { kind, tone, isGrowing, bands, leads } = card;
   const { title, total, to, functions, grown } = kind;
+  // A function that grew would be listed twice, with its mean over another time.
+  const costliest = grown.length
+    ? functions.slice(0, 1).filter((first) => grown.every((each) => each.function !== first.function))
+    : functions.slice(0, FUNCTIONS);
   const isLarge = tone !== 'calm';
   const tones = { unusual: isLarge, explained: tone === 'explained', over: card.isOver };
   return (
@@ -165,7 +158,7 @@ function KindCard({ card, releases }: { card: Card; releases: ChartRelease[] }) 
             {title}
           </DestinationLink>
         </h2>
-        <span className="muted">{readingText(total)}</span>
+        <span className="muted">{kind.summary}</span>
       </div>
       <LevelChart
         kind={kind}
@@ -181,12 +174,16 @@ function KindCard({ card, releases }: { card: Card; releases: ChartRelease[] }) 
       ))}
       {grown.length > 0 && (
         <>
-          <h3 className="level-text">What grew</h3>
+          <h3 className="level-text">{kind.grown_heading}</h3>
           <OwnFunctions functions={grown.slice(0, FUNCTIONS)} to={to} unit={total.value_unit} />
-          <h3 className="level-text">What costs most in the whole range</h3>
         </>
       )}
-      <OwnFunctions functions={functions.slice(0, grown.length ? 1 : FUNCTIONS)} to={to} unit={total.value_unit} />
+      {costliest.length > 0 && (
+        <>
+          <h3 className="level-text">Costliest in the whole range</h3>
+          <OwnFunctions functions={costliest} to={to} unit={total.value_unit} />
+        </>
+      )}
     </section>
   );
 }
@@ -211,10 +208,12 @@ function Costs({ title, rows, kinds }: { title: string; rows: LabelCosts[]; kind
           <tr>
             <th scope="col">
               <h2>{title}</h2>
+              <small className="column-note muted">in the whole range</small>
             </th>
             {columns.map((kind) => (
               <th key={kind.to.kind} scope="col">
                 {kind.title}
+                <small className="column-note">{nameBusyUnit(kind.total.value_unit)}</small>
               </th>
             ))}
           </tr>
@@ -237,7 +236,7 @@ function Costs({ title, rows, kinds }: { title: string; rows: LabelCosts[]; kind
                         className="ranking-cost"
                         label={`${kind} of ${value}: ${formats[column](cost)}`}
                       >
-                        {formats[column](cost)}
+                        {splitBusyUnit(formats[column](cost))[0]}
                       </DestinationLink>
                     )}
                   </td>

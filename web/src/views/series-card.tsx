@@ -58,7 +58,7 @@ export function SeriesCard({ theme, query, label, answer }: Props) {
   const nameOf = (labels: Record<string, string>) =>
     groupBy.length ? labels[groupBy[0]] || NO_VALUE : (callSite.at(-1) ?? label);
   const lines: Line[] = useMemo(
-    () => (chart?.lines ?? []).map(({ labels, times, values }) => ({ times, values, label: nameOf(labels) })),
+    () => (chart?.lines ?? []).map((line) => ({ ...line, label: nameOf(line.labels) })),
     // eslint-disable-next-line react-hooks/exhaustive-deps -- each answer has its own group and type
     [chart],
   );

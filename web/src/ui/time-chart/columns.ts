@@ -9,6 +9,8 @@ export interface Line {
   label: string;
   times: number[];
   values: number[];
+  /** Whether the line is interrupted at each missing step, however regularly they are missing. */
+  hasTrueGaps?: boolean;
   /** Without a colour of its own, a line gets one by its index. */
   color?: string;
 }
@@ -50,7 +52,7 @@ export function table(lines: Line[], range: Instants, step: number): uPlot.Align
   }
   const columns = lines.map((line) => {
     const column: (number | null | undefined)[] = new Array(xs.length).fill(null);
-    const hole = spacing(line.times, step) * HOLE * 1000;
+    const hole = line.hasTrueGaps ? 0 : spacing(line.times, step) * HOLE * 1000;
     line.times.forEach((time, i) => {
       const at = grid.get(time);
       if (at === undefined) return;

@@ -36,7 +36,7 @@ export function Crumbs({ analysis, shown, node }: { analysis: AnalysisProps; sho
   const isShortened = path.length > CRUMBS_MAX;
   const crumbs = isShortened ? [path[0], ...path.slice(1 - CRUMBS_MAX)] : path;
   return (
-    <nav className="crumbs" aria-label="Focused block">
+    <nav className="crumbs" aria-label="Focused frame">
       {crumbs.map((each, i) => (
         <span key={each} className="crumb">
           {i > 0 && <span aria-hidden="true">{i === 1 && isShortened ? ' … ' : ' › '}</span>}

@@ -12,32 +12,20 @@ import { Segmented } from '../../ui/segmented';
 import type { ShownTree } from './shown-tree';
 
 export function Options({ shown }: { shown: ShownTree }) {
-  const { state, update } = usePage();
   return (
-    <>
-      <Segmented
-        label="Direction"
-        value={state.orientation}
-        options={[
-          { value: 'icicle', text: 'Down', title: 'Root on top' },
-          { value: 'flame', text: 'Up', title: 'Root at the bottom' },
-        ]}
-        choose={(orientation) => update({ orientation }, 'replace')}
-      />
-      <Popover
-        label="Display"
-        align="right"
-        className="button quiet"
-        button={
-          <>
-            <span>Display</span>
-            <Icon name="chevron" />
-          </>
-        }
-      >
-        {() => <DisplayForm shown={shown} />}
-      </Popover>
-    </>
+    <Popover
+      label="Display"
+      align="right"
+      className="button quiet"
+      button={
+        <>
+          <span>Display</span>
+          <Icon name="chevron" />
+        </>
+      }
+    >
+      {() => <DisplayForm shown={shown} />}
+    </Popover>
   );
 }
 
@@ -47,6 +35,18 @@ function DisplayForm({ shown: { original, tree } }: { shown: ShownTree }) {
   const isDiff = tree.sides !== null;
   return (
     <div className="form">
+      <div className="form-row">
+        <span>Direction</span>
+        <Segmented
+          label="Direction"
+          value={state.orientation}
+          options={[
+            { value: 'icicle', text: 'Down', title: 'Root on top' },
+            { value: 'flame', text: 'Up', title: 'Root at the bottom' },
+          ]}
+          choose={(orientation) => update({ orientation }, 'replace')}
+        />
+      </div>
       {!isDiff && (
         <div className="form-row">
           <span>Colour by</span>

@@ -3,31 +3,33 @@
 import type { Pane } from '../../data/url';
 import type { AnalysisProps, ShownTree } from './shown-tree';
 
-interface PaneChoice {
+export interface PaneOption {
   value: Pane;
   text: string;
   title: string;
 }
 
-const PANES: PaneChoice[] = [
-  { value: 'both', text: 'Both', title: 'Table and flame graph' },
-  { value: 'flame', text: 'Graph', title: 'Flame graph' },
-  { value: 'table', text: 'Table', title: 'Table' },
-  { value: 'tree', text: 'Tree', title: 'The call tree as a table that unfolds' },
+const PANES: PaneOption[] = [
+  { value: 'both', text: 'Flame graph', title: 'The flame graph beside the table of functions' },
   { value: 'sandwich', text: 'Callers', title: 'Callers and callees of one function' },
-  { value: 'inverted', text: 'Inverted', title: 'The functions with own cost on top, and their callers below' },
-  { value: 'calls', text: 'Call graph', title: 'Functions as boxes and calls as arrows, as in go tool pprof' },
   { value: 'lines', text: 'Lines', title: 'The cost of each line of one function' },
-  { value: 'trend', text: 'Trend', title: 'Top functions over time' },
+  { value: 'calls', text: 'Call graph', title: 'Functions as boxes and calls as arrows, as in go tool pprof' },
   { value: 'changes', text: 'Changes', title: 'Which functions changed beyond the noise' },
+  { value: 'tree', text: 'Tree', title: 'The call tree as a table that unfolds' },
+  { value: 'inverted', text: 'Inverted', title: 'The functions with own cost on top, and their callers below' },
+  { value: 'trend', text: 'Trend', title: 'Top functions over time' },
+  { value: 'flame', text: 'Graph only', title: 'The flame graph in the whole width' },
+  { value: 'table', text: 'Table only', title: 'The table of functions, with their cost per year' },
 ];
 
-/** The panes that a compact analysis offers, besides the one that is open. */
+/** The panes that are in view. The others are in a menu. */
+export const MAIN_PANES: Pane[] = ['both', 'sandwich', 'lines', 'calls', 'changes'];
+/** The panes that a compact analysis offers, besides the one that is open. It has no menu. */
 export const COMPACT_PANES: Pane[] = ['both', 'lines', 'changes'];
 
 export const hasLines = (props: AnalysisProps, shown: ShownTree): boolean => Boolean(shown.linesSource || props.lines);
 
-export function availablePanes(props: AnalysisProps, shown: ShownTree): PaneChoice[] {
+export function availablePanes(props: AnalysisProps, shown: ShownTree): PaneOption[] {
   const isAvailable: Partial<Record<Pane, boolean>> = {
     // In order of time, a stack occurs many times, which a call tree would have to merge.
     tree: !props.isOrdered,

@@ -1,8 +1,10 @@
 // The table of functions beside the other panes, and the choice of its rows.
 
 import { useMemo } from 'react';
+import type { Graph } from '../../data/graph';
+import { nameSelfCost, OWN } from '../../data/stacks';
 import { usePage } from '../../data/state';
-import { formatShare, isPerProcess } from '../../data/units';
+import { formatShare, isOfAllPods, isPerProcess } from '../../data/units';
 import type { Pane } from '../../data/url';
 import { useRows, type Rows } from '../../data/use-rows';
 import type { FunctionRow } from '../../flame/functions';
@@ -50,6 +52,12 @@ interface Props {
   pane: Pane;
 }
 
+function describeScope({ total, source: { narrowed } }: Graph): string {
+  if (isPerProcess(total)) return 'per process';
+  const isNarrowed = Object.values(narrowed).some((ids) => ids?.length);
+  return isOfAllPods(total) && !isNarrowed ? 'all pods' : '';
+}
+
 export function TablePane({ analysis: { graph, places, ownPlaces }, shown, listing, pane }: Props) {
   const { state, update } = usePage();
   const { ownRows, missing } = listing;
@@ -68,7 +76,8 @@ export function TablePane({ analysis: { graph, places, ownPlaces }, shown, listi
   const values = {
     unit: shown.unit,
     isReading: graph !== undefined,
-    isPerProcess: graph !== undefined && isPerProcess(graph.total),
+    scope: graph ? describeScope(graph) : '',
+    selfHeading: nameSelfCost(ownRows ? OWN.word : state.stacks),
     isWide: pane === 'table',
   };
   return (

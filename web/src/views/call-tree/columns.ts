@@ -1,11 +1,13 @@
 // The columns of numbers in the call tree, for one graph or for a diff.
 
-import { columnFormat, formatChange, formatShare, formatSigned, readingColumn } from '../../data/units';
+import { nameBusyUnit } from '../../data/amount';
+import { columnFormat, formatChange, formatShare, formatSigned, readingColumn, splitBusyUnit } from '../../data/units';
 import type { FlameTree, Sides } from '../../flame/tree';
 
 export interface Column {
   heading: string;
-  textOf: (node: number) => string;
+  /** `run` has all frames of the row, which begin with `node`. */
+  textOf: (node: number, run: number[]) => string;
 }
 
 function columnsOfShares({ leftTotal, rightTotal, leftTicks, rightTicks }: Sides): Column[] {
@@ -18,7 +20,7 @@ function columnsOfShares({ leftTotal, rightTotal, leftTicks, rightTicks }: Sides
 }
 
 function columnsOfCosts({ leftTotal, rightTotal, leftTicks, rightTicks }: Sides, unit: string): Column[] {
-  const format = columnFormat(Math.max(leftTicks, rightTicks), unit);
+  const format = columnFormat(Math.max(leftTicks, rightTicks), unit, !nameBusyUnit(unit));
   return [
     { heading: 'Baseline', textOf: (node) => format(leftTotal[node]) },
     { heading: 'Comparison', textOf: (node) => format(rightTotal[node]) },
@@ -27,12 +29,22 @@ function columnsOfCosts({ leftTotal, rightTotal, leftTicks, rightTicks }: Sides,
 }
 
 /** Shares are of the cost of `root`. */
-export function columnsOf({ total, self, sides }: FlameTree, root: number, unit: string): Column[] {
+export function columnsOf(
+  { total, self, sides }: FlameTree,
+  root: number,
+  unit: string,
+  selfHeading: string,
+): Column[] {
   if (sides) return sides.byShare ? columnsOfShares(sides) : columnsOfCosts(sides, unit);
-  const format = readingColumn([total[root]], unit);
+  const withUnit = readingColumn([total[root]], unit);
+  const format = (value: number) => splitBusyUnit(withUnit(value))[0];
+  const selfText = (run: number[]) => {
+    const sum = run.reduce((all, node) => all + self[node], 0);
+    return sum > 0 ? format(sum) : '';
+  };
   return [
     { heading: 'Share', textOf: (node) => formatShare(total[node], total[root]) },
     { heading: 'Total', textOf: (node) => format(total[node]) },
-    { heading: 'Self', textOf: (node) => (self[node] > 0 ? format(self[node]) : '') },
+    { heading: selfHeading, textOf: (_, run) => selfText(run) },
   ];
 }

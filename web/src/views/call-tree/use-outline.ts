@@ -2,6 +2,7 @@
 
 import { useMemo, useState, type KeyboardEvent } from 'react';
 import { heaviestNode } from '../../flame/functions';
+import { findRun } from '../../flame/library-runs';
 import { callersOfMatches, firstOpen, hotPath, listRows } from '../../flame/outline';
 import type { Found } from '../../flame/search';
 import { pathKeys, type FlameTree } from '../../flame/tree';
@@ -22,12 +23,14 @@ interface Inputs {
   found: Found | null;
   /** The function to which the table is unfolded at first, or ''. */
   marked: string;
+  /** The names of the service's own functions. With them, runs of other frames are folded. */
+  ownNames: ReadonlySet<string> | undefined;
 }
 
 export type Outline = ReturnType<typeof useOutline>;
 
 /** The user's choices are kept by call path, not by node number, so that they outlast a refresh of the tree. */
-export function useOutline({ tree, root, found, marked }: Inputs) {
+export function useOutline({ tree, root, found, marked, ownNames }: Inputs) {
   const keys = useMemo(() => pathKeys(tree), [tree]);
   // If the user marks another function later, the rows must stay where they are.
   const [firstMarked] = useState(marked);
@@ -37,10 +40,18 @@ export function useOutline({ tree, root, found, marked }: Inputs) {
     [tree, root, found, target],
   );
   const [chosen, setChosen] = useState<ReadonlyMap<number, boolean>>(new Map());
-  const rows = useMemo(
-    () => listRows(tree, root, (node) => chosen.get(keys[node]) ?? openAtFirst.has(node)),
-    [tree, root, keys, chosen, openAtFirst],
-  );
+  const [spread, setSpread] = useState<ReadonlySet<number>>(new Set());
+  const rows = useMemo(() => {
+    const mayFold = (node: number) => {
+      const name = tree.name[node];
+      const isWanted = node === target || found?.names[name] === 1 || spread.has(keys[node]);
+      return ownNames !== undefined && !ownNames.has(tree.names[name]) && !isWanted;
+    };
+    const isOpen = (node: number) => chosen.get(keys[node]) ?? openAtFirst.has(node);
+    return listRows(tree, root, isOpen, (node) => findRun(tree, node, mayFold));
+  }, [tree, root, keys, chosen, openAtFirst, ownNames, target, found, spread]);
+  const setOpen = (nodes: number[], isOpen: boolean) =>
+    setChosen(new Map([...chosen, ...nodes.map((node) => [keys[node], isOpen] as const)]));
 
   const [activeKey, setActiveKey] = useState<number | null>(null);
   const active = useMemo(() => {
@@ -57,15 +68,19 @@ export function useOutline({ tree, root, found, marked }: Inputs) {
     /** The index of the row that the keys act on. */
     active,
     activate: (node: number) => setActiveKey(keys[node]),
-    setOpen: (nodes: number[], isOpen: boolean) =>
-      setChosen(new Map([...chosen, ...nodes.map((node) => [keys[node], isOpen] as const)])),
+    setOpen,
+    /** Gives each frame of a folded run a row of its own. */
+    spreadRun: (run: number[]) => {
+      setSpread(new Set([...spread, ...run.map((node) => keys[node])]));
+      setOpen(run, true);
+    },
   };
 }
 
 /** Moves, folds or unfolds as in a file browser. Returns whether the key has a meaning here. */
 export function handleKey({ key }: KeyboardEvent, tree: FlameTree, outline: Outline): boolean {
   const { rows, active, activate, setOpen } = outline;
-  const { node, level, hasChildren, isOpen } = rows[active];
+  const { node, caller, hasChildren, isOpen } = rows[active];
   const moveBy = (steps: number) => activate(rows[Math.max(0, Math.min(rows.length - 1, active + steps))].node);
   if (key in KEY_STEPS) {
     moveBy(KEY_STEPS[key]);
@@ -74,7 +89,7 @@ export function handleKey({ key }: KeyboardEvent, tree: FlameTree, outline: Outl
     else if (hasChildren) setOpen([node], true);
   } else if (key === 'ArrowLeft') {
     if (isOpen) setOpen([node], false);
-    else if (level > 0) activate(tree.parent[node]);
+    else if (caller >= 0) activate(caller);
   } else if (key === '*') {
     const path = hotPath(tree, node);
     setOpen(path, true);

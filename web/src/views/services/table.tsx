@@ -212,7 +212,8 @@ function CostCell({ row: { cost, group, wall }, total, largestCost, format }: Co
       )}
       {wall && (
         <>
-          <span className="value">{format(wall)}</span>
+          {/* This time replaces CPU time, so its threads do not only wait. */}
+          <span className="value">{format(wall).replace(' waiting', '')}</span>
           <span className="share" title="Wall clock in own code. This service does not send CPU time">
             wall
           </span>
