@@ -24,12 +24,13 @@ async fn the_id_in_a_message_leads_to_its_figures_after_they_were_renewed_and_ex
     let others = ["loop", "other"].map(|function| found(FindingKind::Regression, "cart", function, NOW_MS));
     world.store(&findings, &[see(2.5, NOW_MS - HOUR_MS, NOW_MS)]).await;
     world.store(&findings, &others).await;
-    let list =
-        async |id| findings.list_findings(&world.tenant, FindingFilter { id, ..EVERYTHING }).await.unwrap().findings;
+    let list = async |id: Option<&str>| {
+        findings.list_findings(&world.tenant, FindingFilter { id, ..EVERYTHING }).await.unwrap().findings
+    };
     assert_eq!(Vec::from_iter(list(None).await.iter().map(|it| it.kind)), [FindingKind::Regression; 2]);
     assert_eq!(list(Some("0")).await, []);
 
-    let [incident, regression] = <[Finding; 2]>::try_from(list(Some(&id)).await).unwrap();
+    let [incident, regression] = <[Finding; 2]>::try_from(list(Some(id.as_str())).await).unwrap();
     assert_eq!((&incident.id, &*incident.change), (&id, "CPU 1 → 2.5 cores per pod"));
     assert_eq!(regression.replaces, [id.as_str()]);
     for finding in [incident, regression] {
