@@ -22,11 +22,6 @@ export const periodsWithin = (finding: Finding, range: Instants, now: number): I
 
 const keyOf = ({ tenant, service }: Pick<Lane, 'service'> & { tenant?: string }) => JSON.stringify([tenant, service]);
 
-/** The first version that the server has seen of a service was already running, so it is no release. */
-const isFirst = (release: JudgedRelease, all: JudgedRelease[]): boolean =>
-  !release.previous_version &&
-  !all.some((other) => other.since_ms < release.since_ms && keyOf(other) === keyOf(release));
-
 /** Harm comes first, then the other faults, then releases, and then advice. Among equals, the latest onset leads. */
 function rankOf({ findings, releases }: Lane): [number, number] {
   const faults = findings.filter(({ kind }) => kind !== 'advice');
@@ -49,7 +44,7 @@ export function listLanes(findings: Finding[], releases: JudgedRelease[], range:
   for (const finding of findings.toSorted((a, b) => a.since_ms - b.since_ms))
     if (periodsWithin(finding, range, now).length > 0) laneOf(finding).findings.push(finding);
   for (const release of releases.toSorted((a, b) => a.since_ms - b.since_ms))
-    if (release.since_ms >= range.start && release.since_ms <= range.end && !isFirst(release, releases))
+    if (release.since_ms >= range.start && release.since_ms <= range.end && !release.is_first_version)
       laneOf(release).releases.push(release);
   const ranked = [...lanes.values()].map((lane) => ({ lane, rank: rankOf(lane) }));
   return ranked.sort((a, b) => a.rank[0] - b.rank[0] || a.rank[1] - b.rank[1]).map(({ lane }) => lane);
