@@ -1336,9 +1336,9 @@ export interface components {
             /** @description The costliest functions of the service's own code, as opposed to libraries and the runtime. Each cost includes the libraries that the function calls. If no such function is found, all functions are considered. */
             functions: components["schemas"]["PlacedFunction"][];
             /** @description If the measurement is unusually high, the own functions whose measured cost grew most. Each has its cost in the unusual period, and in the field `before` its cost in the baseline of that period. If only one pod is unusual, these are its costs. */
-            summary: string;
-            grown_heading?: string;
             grown: components["schemas"]["PlacedFunction"][];
+            /** @description The heading of `grown`, which names the scope of its costs, such as `What grew in one pod`. Empty if nothing grew. */
+            grown_heading?: string;
             /** @description The value in each time step, or `null` for a step without profiles. */
             series: (number | null)[];
             /**
@@ -1346,6 +1346,8 @@ export interface components {
              * @description The duration of one time step of `series`, in milliseconds.
              */
             step_ms: number;
+            /** @description `total` in words that name its scope, such as `mean 16.3 cores for all pods`. For a state, it begins with the latest value. */
+            summary: string;
             /** @description The start of each time step of `series`, in Unix milliseconds. */
             timestamps: number[];
             /** @description The display name of the measurement. */
@@ -1610,12 +1612,13 @@ export interface components {
             leads: components["schemas"]["Lead"][];
             /** @description Instructions for enabling the kinds of profile that the service does not send. */
             missing: components["schemas"]["MissingKind"][];
+            /** @description The versions of those `releases` that are news in the range. The others would only distract, or clear a version that no longer runs. */
+            notable_versions?: string[];
             /** @description Caveats that help to interpret the numbers. */
             notes: components["schemas"]["Note"][];
             /** @description The costliest pods. If the profiles have no pod label, instances or hosts are listed instead. */
             pods: components["schemas"]["LabelCosts"][];
             /** @description The newest releases of the service, each with the result of its regression check. */
-            notable_versions?: string[];
             releases: components["schemas"]["Release"][];
             /** @description The value of `service_name`. */
             service: string;
@@ -1937,10 +1940,11 @@ export interface components {
             evidence: components["schemas"]["Evidence"] | null;
             /** @description The regression, if the verdict is `fail`. */
             finding: components["schemas"]["Finding"] | null;
+            /** @description Whether this is the first version that the server knows of the service, so that there was nothing to judge. Lists for people leave it out. */
+            is_first_version?: boolean;
             /** @description The verdict in Markdown, for a comment on a pull request. It is only filled if the request names a version. */
             markdown: string;
             /** @description The version that this release was compared with. Empty if it was not compared. */
-            is_first_version?: boolean;
             previous_version: string;
             /** @description The IDs of the profile types that were compared. */
             profile_types: string[];
@@ -2066,6 +2070,8 @@ export interface components {
              * @description The number of packages that were found. `packages` has fewer rows if the request limits their number.
              */
             packages_found: number;
+            /** @description Like `series`, but for one process: each step is divided by the number of processes that ran in it. */
+            per_process_series?: (number | null)[];
             /** @description The costliest source line of each function, keyed by the function's name. */
             places?: {
                 [key: string]: components["schemas"]["Place"];
@@ -2075,7 +2081,6 @@ export interface components {
             /** @description The IDs of the profile types that were read. Empty if the requested kind of measurement, such as `memory`, matched no profiles. */
             profile_types: string[];
             /** @description The value of the selection from each timestamp until `step_ms` later, or `null` for a step without profiles. */
-            per_process_series?: (number | null)[];
             series: (number | null)[];
             /** @description The stack filter of the request. Clients use it to verify that the filter was applied, because older servers ignore the parameter. */
             stacks?: string;
