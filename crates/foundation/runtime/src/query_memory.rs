@@ -1,4 +1,4 @@
-//! A single memory budget for all queries of a process, in all its components (docs/operations/memory.md#queries).
+//! A single memory budget for all queries of a process, in all its components (docs/design/memory.md#queries).
 //!
 //! Code that builds something large first reserves its size with a [`MemoryReservation`]. If a reservation does not fit, the largest query
 //! is cancelled. That query restarts later, without other large queries, and then saves memory at the cost of time. A query never waits

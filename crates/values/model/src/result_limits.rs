@@ -1,4 +1,4 @@
-//! Size limits of a query result (`docs/operations/memory.md`). Partial and final results have the same limits.
+//! Size limits of a query result (`docs/design/memory.md`). Partial and final results have the same limits.
 //!
 //! An error names the limit and what to change. If a result exceeds several limits, the error does not reveal which was exceeded first,
 //! because that depends on how the data is stored.
