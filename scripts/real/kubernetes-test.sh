@@ -11,7 +11,7 @@ if ! reason="$($node check)"; then
   exec python3 scripts/lib/skips.py report machine kubernetes-test "$reason"
 fi
 # The commit of the last release, and the image tag that its manual uses.
-previous_commit=f31c9007 previous_tag=v0.6.0
+previous_commit=d3c2ee25 previous_tag=v0.7.0
 # Whether the arguments select one of these scenarios.
 selected=" $* "
 is_selected() {

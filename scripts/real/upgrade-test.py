@@ -21,8 +21,8 @@ import exercised
 from cluster.cluster import ROLES, Cluster
 from releases import build_release
 
-# The commits of 0.1.3, the last release with an older storage format, of 0.2.0, and of 0.6.0.
-RELEASES = ["42040e6f", "6f1a37d5", "f31c9007"]
+# The commits of 0.1.3, the last release with an older storage format, of 0.2.0, and of 0.7.0.
+RELEASES = ["42040e6f", "6f1a37d5", "d3c2ee25"]
 NEWEST_FORMAT = 3
 ORDER = ["store-gateway-0", "store-gateway-1", "compactor-0", "compactor-1", "ingester-0", "ingester-1", "ingester-2", "front-0", "front-1"]
 LATE = {"late-gateway": "store-gateway", "late-ingester": "ingester", "late-compactor": "compactor"}
