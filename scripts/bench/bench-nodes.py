@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Measures a cluster whose nodes all run the chart's profiler. After an hour of history, each node reports every 15 seconds in real time, with findings
-on. After a quarter of that time, one node gets a fault. The benchmark fails if a report is refused, or if the fault does not become a finding."""
+on. After a quarter of that time, one node gets a fault. The benchmark fails if a report is refused, if the check for incidents skips a minute, or if the
+fault is not a finding within five minutes."""
 import argparse
 import collections
 import concurrent.futures
@@ -10,6 +11,7 @@ import pathlib
 import resource
 import statistics
 import sys
+import threading
 import time
 
 import measuring
@@ -24,6 +26,7 @@ START_PAGE = ["readings?query=cpu%7B%7D&groupBy=service_name&include=series&from
 FAULTY_NODE = 7
 # A cluster answers a push only after the next write of its log, so few senders would mostly wait.
 HISTORY_SENDERS = 250
+POLL_SECONDS, FOUND_SECONDS_MAX = 5, 300
 
 
 class Nodes:
@@ -92,6 +95,47 @@ def ask(server: measuring.Server, route: str) -> str:
     return text
 
 
+class Checks(threading.Thread):
+    """Notes which minutes the querier has checked, and when it first lists an incident in a faulty service."""
+
+    def __init__(self, querier: measuring.Server, services: list[str], fault_from: float, until: float) -> None:
+        super().__init__(daemon=True)
+        self.querier, self.services, self.fault_from, self.until = querier, services, fault_from, until
+        # The end of each checked minute, and the time at which its check was seen to be complete.
+        self.minutes: dict[int, float] = {}
+        # The minutes pass without any check while the tenant's findings are off.
+        self.last_empty_minute = 0
+        self.listed_at = float("inf")
+
+    def run(self) -> None:
+        while time.time() < self.until:
+            self.note_minute()
+            if self.fault_from < time.time() < self.listed_at and self.is_fault_listed():
+                self.listed_at = time.time()
+            time.sleep(POLL_SECONDS)
+
+    def note_minute(self) -> None:
+        lines = exercised.ask(f"{self.querier.url}/metrics", timeout_seconds=measuring.TIMEOUT_SECONDS)[1].splitlines()
+        values = dict(line.rsplit(" ", 1) for line in lines if line.startswith("flamelake_findings_incident"))
+        minute = int(values["flamelake_findings_incidents_checked_timestamp_seconds"])
+        if float(values['flamelake_findings_incident_checks_total{outcome="ok"}']) == 0:
+            self.last_empty_minute = minute
+        if minute > self.last_empty_minute:
+            self.minutes.setdefault(minute, time.time())
+
+    def is_fault_listed(self) -> bool:
+        lists = (json.loads(ask(self.querier, f"findings?service={service}"))["findings"] for service in self.services)
+        return any(finding["kind"] in ("incident", "restarts") for findings in lists for finding in findings)
+
+    def list_steady_minutes(self) -> list[int]:
+        """The first check has read the history."""
+        return sorted(self.minutes)[1:]
+
+    def count_skipped(self) -> int:
+        steady = self.list_steady_minutes()
+        return (steady[-1] - steady[0]) // 60 + 1 - len(steady)
+
+
 def measure_request_ms(server: measuring.Server, route: str) -> float:
     began = measuring.cpu_ms(server)
     ask(server, route)
@@ -113,19 +157,24 @@ def measure(installation: Installation, options: argparse.Namespace, overrides: 
     seconds = 60 * options.minutes
     nodes.fault_from = start + seconds / 4
     time.sleep(max(0, start - time.time()))
+    faulty = {f"{service}-{FAULTY_NODE // NODES_PER_SERVICE:04}": function for service, function in nodes.reports.faults.items()}
+    checks = Checks(querier, list(faulty), nodes.fault_from, start + seconds)
+    checks.start()
     began = measuring.cpu_ms(querier)
     answers = nodes.run(start, start + seconds)
     millicores = (measuring.cpu_ms(querier) - began) / (time.time() - start)
     peak_mb = measuring.peak_megabytes(querier)
 
     findings = json.loads(ask(querier, "findings?limit=1000"))["findings"]
-    faulty = {f"{service}-{FAULTY_NODE // NODES_PER_SERVICE:04}": function for service, function in nodes.reports.faults.items()}
     incidents = [finding for finding in findings if finding["kind"] in ("incident", "restarts")]
     found = [finding for finding in incidents if faulty.get(finding["service"]) == finding["function"]]
     rows: list[tuple[str, str | float]] = [
         ("reports in real time, and refused", f"{answers.total()}, {answers.total() - answers['']}"), ("millicores", millicores), ("peak memory, MB", peak_mb),
         ("incidents that name the fault, and others", f"{len(found)}, {len(incidents) - len(found)}"),
-        *((f"seconds until the minute whose check found it in {it['service']}", it["found_ms"] / 1000 - nodes.fault_from) for it in found),
+        ("seconds from the fault until it was listed", checks.listed_at - nodes.fault_from),
+        ("seconds until the history was read", min(checks.minutes.values()) - start),
+        ("later minutes: checked, and skipped", f"{len(checks.list_steady_minutes())}, {checks.count_skipped()}"),
+        ("seconds from the end of a minute to that of its check: median", statistics.median(checks.minutes[end] - end for end in checks.list_steady_minutes())),
         *((f"start page, CPU ms: {route.partition('?')[0]}", statistics.median(measure_request_ms(querier, route) for _ in range(3))) for route in START_PAGE),
         ("peak memory with the start page, MB", measuring.peak_megabytes(querier))]
     if querier.state:
@@ -139,8 +188,10 @@ def measure(installation: Installation, options: argparse.Namespace, overrides: 
         sys.exit(f"reports were refused: {refusals[:3]}")
     if not found:
         metrics = exercised.ask(f"{querier.url}/metrics")[1].splitlines()
-        checks = "\n".join(line for line in metrics if line.startswith("flamelake_") and "incident" in line)
-        sys.exit(f"the fault at {nodes.fault_from:.0f} has no finding. The checks have come this far:\n{checks}")
+        progress = "\n".join(line for line in metrics if line.startswith("flamelake_") and "incident" in line)
+        sys.exit(f"the fault at {nodes.fault_from:.0f} has no finding. The checks have come this far:\n{progress}")
+    if checks.count_skipped() or checks.listed_at - nodes.fault_from > FOUND_SECONDS_MAX:
+        sys.exit("the check for incidents has fallen behind")
 
 
 def main() -> None:
