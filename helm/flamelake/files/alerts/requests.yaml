@@ -93,6 +93,13 @@ groups:
         annotations:
           summary: "More than a tenth of a tenant's profiles is refused by a rule or a limit."
           runbook_url: docs/runbooks/pushes.md#flamelakediscarding
+      - alert: FlamelakeChecksLate
+        expr: max by (namespace) (flamelake_findings_incidents_lag_seconds) > 300
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The check for incidents is more than five minutes behind, so new incidents are reported late.'
+          runbook_url: docs/runbooks/queries.md#flamelakecheckslate
       - alert: FlamelakeRulesLate
         # What is older than recording-rules.catch-up, an hour, is not made up for.
         expr: max by (namespace) (flamelake_rules_lag_seconds) > 900
