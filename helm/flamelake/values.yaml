@@ -3,7 +3,7 @@
 # Values have the same names as in the Pyroscope chart where they mean the same. `pyroscope:` is accepted in place of `flamelake:`.
 
 # Do not set this. It shows the templates whether `helm upgrade --reuse-values` has kept the defaults of an earlier release.
-defaultsOf: 0.7.0-df9262d1
+defaultsOf: 0.8.0-df9262d1
 
 nameOverride: ""
 fullnameOverride: ""

@@ -1,5 +1,5 @@
 # Written from values.yaml by `make docs`.
-defaultsOf: 0.7.0-df9262d1
+defaultsOf: 0.8.0-df9262d1
 nameOverride: ""
 fullnameOverride: ""
 architecture:
