@@ -30,7 +30,7 @@ pub enum Reading {
     Full,
     /// The minutes since the last look.
     New {
-        /// The start of the oldest profile that has arrived late since then.
+        /// The start of the oldest profile that has arrived late in those minutes.
         late_ms: Option<i64>,
     },
 }

@@ -20,7 +20,7 @@ use crate::service::keep::document::{FindingsDocument, IncidentCheck};
 /// The other queriers ask once a minute, so they hear of each change.
 const CHANGE_TOLD_MS: i64 = 90_000;
 
-/// What a querier asks all queriers.
+/// A request from one querier to all queriers.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Inquiry {
     /// Gets a [`QuerierNews`].

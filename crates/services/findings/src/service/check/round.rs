@@ -23,7 +23,7 @@ pub(crate) const DELAY_MS: i64 = MINUTE_MS;
 /// timestamp is its start, and the profile may cover a long time or wait in an agent or a collector. The value equals the default of
 /// `validation.reject-older-than`.
 pub(crate) const LATE_MS: i64 = HOUR_MS;
-/// A round without news is stored only this often. A querier that takes over repeats the checks since then.
+/// A round without news is stored only this often. A querier that takes over repeats the checks that followed.
 const PROGRESS_STORED_EVERY_MS: i64 = HOUR_MS;
 const REFRESH_DAYS_MAX: i64 = 31;
 /// Results are stored this often, so that a long check of many services loses little when its process is killed.

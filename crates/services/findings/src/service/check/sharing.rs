@@ -28,7 +28,7 @@ struct Heard {
     names: BTreeSet<String>,
     /// Whether one runs a release in which the owner of a tenant checks all its services.
     has_older_release: bool,
-    /// Whether another querier was checking when this one started. The start then was no gap of the server.
+    /// Whether another querier was checking when this one started. If so, this start is not a gap of the server.
     has_joined: bool,
 }
 

@@ -45,7 +45,7 @@ impl FindingsService {
         Ok(document)
     }
 
-    /// Passes the newest findings on, whoever has stored them. Returns what the check for incidents needs of them.
+    /// Passes the newest findings on, also if another querier has stored them. Returns what the check for incidents needs of them.
     pub(crate) async fn publish(&self, tenant: &TenantId, retained: &FindingsDocument) -> Arc<FindingsDocument> {
         self.update_open_gauge(tenant, retained);
         let known = self.remember(tenant, retained);
