@@ -7,7 +7,7 @@ use flamelake_model::{TenantId, TenantLives};
 use flamelake_runtime::clock::SharedClock;
 use flamelake_wire::pushes::{LateProfiles, ServiceIngestionTotals};
 
-use crate::arrivals::LateArrivals;
+use crate::late_arrivals::LateArrivals;
 use crate::per_tenant::PerTenant;
 
 /// Maximum number of tracked services per tenant. Further services are counted as `other`.

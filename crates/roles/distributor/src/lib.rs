@@ -11,6 +11,7 @@ mod otlp;
 mod http;
 mod reports;
 mod arrivals;
+mod late_arrivals;
 mod deletes;
 mod cardinality;
 mod file;

@@ -78,6 +78,11 @@ macro_rules! span {
 }
 
 impl FanOut {
+    /// Returns the cached catalog, if a background request may plan with it.
+    pub(crate) fn find_recent_catalog(&self, tenant: &TenantId, ring_epoch: u64) -> Option<Arc<CatalogState>> {
+        self.catalog.recent_state(tenant, self.seen_ring.find_catalog_age_max(ring_epoch, &self.clock))
+    }
+
     /// Runs the query for each tenant and merges the results.
     pub(crate) async fn query(
         &self,

@@ -39,14 +39,6 @@ pub(crate) struct CoverageInput {
     pub(crate) counts_idle_edges: bool,
 }
 
-/// What a coverage has shown about the senders of some profiles. It saves queries when their next minutes are read.
-#[derive(Debug)]
-pub(crate) struct KnownSenders {
-    pub(crate) sample_labels: SampleLabelNamesByService,
-    /// Whether profilers of machines were among them. These then ran before the next minutes began.
-    pub(crate) has_machines: bool,
-}
-
 impl CoverageInput {
     /// Builds the input for one selection, such that the answer lists each process separately. Processes are neither grouped by labels nor
     /// added up.

@@ -29,6 +29,7 @@ mod readings;
 mod compare;
 mod overview;
 mod joint;
+mod waiting_room;
 mod window_totals;
 mod profile_reads;
 mod labels;

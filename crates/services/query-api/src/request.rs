@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use flamelake_api::roles::QuerierRequest;
 use flamelake_model::TenantId;
+use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 
 use crate::check::Now;
-use crate::coverage::KnownSenders;
-use crate::joint::Seat;
 use crate::limits::RequestLimits;
 use crate::notices::Notices;
+use crate::waiting_room::Seat;
 
 /// One request, which may run any number of queries. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -32,6 +32,14 @@ pub(crate) struct Request {
     pub(crate) seat: Option<Arc<Seat>>,
     /// What an earlier request has learnt about the senders of the same profiles.
     pub(crate) senders: Option<Arc<KnownSenders>>,
+}
+
+/// What a coverage has shown about the senders of some profiles. It saves queries when their next minutes are read.
+#[derive(Debug)]
+pub(crate) struct KnownSenders {
+    pub(crate) sample_labels: SampleLabelNamesByService,
+    /// Whether profilers of machines were among them. These then ran before the next minutes began.
+    pub(crate) has_machines: bool,
 }
 
 impl Request {

@@ -233,7 +233,7 @@ impl QueryApi {
     #[boxed]
     pub(crate) async fn execute_any_kind(&self, request: &Request, query: Query) -> Result<PartialResult, StatusError> {
         if let Some(seat) = &request.seat {
-            return Box::pin(seat.ask(query, &request.memory)).await;
+            return Box::pin(self.execute_from_seat(seat, request, query)).await;
         }
         let tenants = request.list_allowances(&query.selection.selector);
         let attempt =

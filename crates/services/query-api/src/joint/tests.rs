@@ -11,7 +11,7 @@ use flamelake_model::function_series::{
 };
 use flamelake_model::label_name::SERVICE_NAME;
 use flamelake_model::process::SampleLabelNamesByService;
-use flamelake_model::query::{PartialAnswer, QueryStats, Selection, kind};
+use flamelake_model::query::{Kind, PartialAnswer, QueryStats, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::sender::SenderKind;
 use flamelake_model::{Labels, TimeRange, TimestampMs};
@@ -97,7 +97,7 @@ async fn count_queries(services: &[&str], list_queries: impl Fn(&str) -> Vec<Que
         for query in queries {
             let alone = answer_from_model(&query);
             let expected = if alone.stats.excluded.is_empty() { Ok(alone.result) } else { Err(ErrorCode::DataLoss) };
-            let answer = seat.ask(query, &QueryMemoryAccount::default()).await.map_err(|error| error.code);
+            let answer = seat.ask(query).await.map_err(|error| error.code);
             assert_eq!(format!("{answer:?}"), format!("{expected:?}"));
         }
     };

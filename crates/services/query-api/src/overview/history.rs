@@ -21,7 +21,7 @@ use flamelake_runtime::query_memory::MemoryReservation;
 use super::records::{KeptRecord, Plan, RecordKey, Records};
 use super::source::KindProfiles;
 use crate::blocking::run_blocking;
-use crate::coverage::KnownSenders;
+use crate::request::KnownSenders;
 use crate::request::Request;
 use crate::selection::ResolvedSelection;
 

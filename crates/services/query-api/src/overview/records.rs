@@ -11,7 +11,7 @@ use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
 use flamelake_wire::pushes::LateProfiles;
 use parking_lot::Mutex;
 
-use crate::coverage::KnownSenders;
+use crate::request::KnownSenders;
 
 /// A profile of a process counts until the next one, which can be this much later. So each look reads this time again, and as much before
 /// it.

@@ -23,8 +23,9 @@ use super::incident::write_finding;
 use super::records::{Reading, Records};
 use super::source::{KindProfiles, KnownKind};
 use crate::QueryApi;
-use crate::joint::{JointQueries, Seat};
+use crate::joint::JointQueries;
 use crate::request::Request;
+use crate::waiting_room::Seat;
 
 /// One minute of one tenant.
 #[derive(Debug)]
@@ -34,7 +35,7 @@ pub struct TenantMinute<'a> {
     until_ms: i64,
     /// All services read up to this time, so that their queries can be joined.
     now_ms: i64,
-    queries: Arc<JointQueries>,
+    queries: JointQueries,
 }
 
 /// One minute of a service that is judged together with others. Their queries wait for those of this one until it is dropped.
