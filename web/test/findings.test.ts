@@ -88,7 +88,8 @@ test('the history has the findings and releases of its range, harm first, and no
     findingWith({ service: 'returned', since_ms: 8000, earlier_periods: [{ since_ms: 1500, resolved_ms: 1600 }] }),
     findingWith({ service: 'harmed', harm: 'pile_up', resolved_ms: 2500 }),
   ];
-  const release = (version: string, since: number) => ({ service: 'web', version, since_ms: since }) as JudgedRelease;
+  const release = (version: string, since: number) =>
+    ({ service: 'web', version, since_ms: since, is_first_version: version === '1' }) as JudgedRelease;
   const lanes = listLanes(
     findings,
     [release('3', 7000), release('2', 3000), release('1', 1200)],

@@ -174,7 +174,7 @@ async fn a_background_query_joins_addresses_alike_and_caches_nothing() {
         .build();
     let block = reader(fill_partition(&frame, &mut seeded_rng("background")), false).await;
     // Only some of the block's stacks have a value in the result.
-    let stacks = Some(Arc::new(StackFilter::parse("main").unwrap()));
+    let stacks = Some(Arc::new(StackFilter::parse("focus=main").unwrap()));
     for stacks in [None, stacks] {
         let series = question(
             START_MS,

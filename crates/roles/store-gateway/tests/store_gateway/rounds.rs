@@ -385,7 +385,9 @@ async fn profiles_that_no_rollup_covers_are_read_once() {
 #[tokio::test(start_paused = true)]
 async fn a_full_cache_makes_room_for_the_latest_range() {
     let world = World::new(&[block(1, LARGE, true)]).await;
-    let gateway = world.gateway(StoreGatewayConfig { cache_bytes_max: ByteSize(12_000_000), ..Default::default() });
+    // An eighth of the cache is for background queries.
+    let cache_bytes_max = ByteSize(12_000_000 / 7 * 8);
+    let gateway = world.gateway(StoreGatewayConfig { cache_bytes_max, ..Default::default() });
     let mut queries = 0;
     // Give each query a unique filter that changes nothing. Otherwise it would reuse the cached sums of an earlier query and read no
     // samples.
