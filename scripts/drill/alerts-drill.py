@@ -34,7 +34,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import drills
 import exercised
 import runbooks
-from cluster import Cluster
+from cluster import TOOLS, Cluster
 
 FACTOR, FACTOR_OF_HOURS = 20, 240
 # Smaller speed-up factors for some alerts. Queries that take 30 s finish too rarely for a window that is 20 times shorter, and the check
@@ -68,7 +68,7 @@ class Watch:
             "global": {"scrape_interval": "1s", "evaluation_interval": "1s"}, "rule_files": ["alerts/*.yaml"],
             "scrape_configs": [{"job_name": "flamelake", "static_configs": [{"targets": targets}],
                                 "file_sd_configs": [{"files": ["*.targets.json"], "refresh_interval": "1s"}]}]}))
-        cluster.start("prometheus", "prometheus", f"--config.file={folder}/prometheus.yml", f"--storage.tsdb.path={folder}/tsdb",
+        cluster.start("prometheus", TOOLS / "prometheus", f"--config.file={folder}/prometheus.yml", f"--storage.tsdb.path={folder}/tsdb",
                       f"--web.listen-address=127.0.0.1:{self.port}", "--log.level=error")
 
     def firing(self) -> dict[str, str]:
@@ -329,7 +329,7 @@ class RulesReceiver:
     def start(self) -> None:
         folder = self.cluster.folder
         (folder / "receiver.yml").write_text("{}")
-        self.cluster.start("receiver", "prometheus", f"--config.file={folder}/receiver.yml", f"--storage.tsdb.path={folder}/received",
+        self.cluster.start("receiver", TOOLS / "prometheus", f"--config.file={folder}/receiver.yml", f"--storage.tsdb.path={folder}/received",
                            f"--web.listen-address=127.0.0.1:{self.port}", "--web.enable-remote-write-receiver", "--log.level=error")
 
     def queriers_send_to(self, url: str) -> None:
@@ -731,7 +731,7 @@ class Drill:
 
     def environment(self, admin: str) -> dict[str, str]:
         cluster, store = self.cluster, " ".join(self.cluster.store())
-        return os.environ | {"PATH": f"{self.bin}:{os.environ['PATH']}", "ADMIN": cluster.url(admin),
+        return os.environ | {"PATH": f"{self.bin}:{TOOLS}:{os.environ['PATH']}", "ADMIN": cluster.url(admin),
                              **dict.fromkeys(("URL", "PUSH", "RING"), cluster.url("front-0")),
                              "TENANT": "anonymous", "PROFILE": str(exercised.PROFILE), "STORE": store, "STORE_OFFLINE": store}
 
@@ -809,6 +809,8 @@ class Drill:
 
 
 def main() -> None:
+    for step in ("etcd_server", "etcd_client", "s3", "prometheus"):
+        subprocess.run([exercised.ROOT / "scripts/lib/install-tools.sh", step], check=True)
     wanted = [each for each in Cause.all if not sys.argv[1:] or each.name in sys.argv[1:]]
     rules = {name for path in (exercised.ROOT / "deploy/alerts").glob("*.yaml") for name in re.findall(r"- alert: (\w+)", path.read_text())}
     failed = fired = 0
