@@ -272,9 +272,9 @@ def etcd_keeps_its_history(cluster: Cluster, _: drills.Users) -> Undo:
 
 
 @Cause({"FlamelakeRingWiped": "flamelake_ring_snapshots_refused_total"})
-def etcd_sleeps(cluster: Cluster, _: drills.Users) -> Undo:
-    # Pause etcd for longer than the lease time, so that all leases expire when it resumes.
-    paused(cluster, "etcd", 30, 1)
+def etcd_is_emptied(cluster: Cluster, _: drills.Users) -> Undo:
+    # A pause of etcd is not enough: the renewals that have waited can arrive before it lets the leases expire.
+    subprocess.run([TOOLS / "etcdctl", f"--endpoints={cluster.url('etcd')}", "del", "--prefix", ""], capture_output=True, check=True)
     return lambda: None
 
 
@@ -474,16 +474,16 @@ def back_up(cluster: Cluster, folder: pathlib.Path) -> None:
 
 @Cause({"FlamelakeBackupFailed": "flamelake_backup_last_failure_timestamp_seconds 1"}, where="compactor-0")
 def backup_fails(cluster: Cluster, _: drills.Users) -> Undo:
-    # A backup fails if its target folder contains unrelated files.
+    # A backup fails if its target seems to hold the data of a server.
     occupied = cluster.folder / "backup"
     shutil.rmtree(occupied, ignore_errors=True)
-    occupied.mkdir()
-    (occupied / "letter.txt").write_text("not a backup")
+    (occupied / "server").mkdir(parents=True)
+    (occupied / "server/letter.txt").write_text("not a backup")
     back_up(cluster, occupied)
 
     def undo() -> None:
         # The alert resolves only after a successful backup to the same location.
-        (occupied / "letter.txt").unlink()
+        shutil.rmtree(occupied / "server")
         back_up(cluster, occupied)
 
     return undo
@@ -819,7 +819,9 @@ def main() -> None:
         print(f"alerts: FAILED: this drill has no fault that triggers {name}")
     with tempfile.TemporaryDirectory() as folder:
         try:
-            with Cluster(folder, flags=["--compactor.cleanup-interval=5s", "--ingester.flush-interval=30s"],
+            # Otherwise the ingesters would answer from memory, and no query would read a damaged block.
+            reads_blocks = "--ingester.retain-after-commit=30s"
+            with Cluster(folder, flags=["--compactor.cleanup-interval=5s", "--ingester.flush-interval=30s", reads_blocks],
                          etcd_flags=[f"--quota-backend-bytes={16 << 20}"]) as cluster:
                 drill = Drill(cluster)
                 with drills.Users(cluster) as users:
