@@ -381,11 +381,14 @@ prometheus() {
 # Debian's, unpacked and not installed, as etcd.
 alertmanager() {
   local bin="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}" scratch
-  if [ -x "$bin/prometheus-alertmanager" ] && [ -x "$bin/amtool" ]; then return; fi
+  # Debian's build reads its templates only from this folder.
+  local templates=/usr/share/prometheus/alertmanager
+  if [ -x "$bin/prometheus-alertmanager" ] && [ -x "$bin/amtool" ] && [ -e "$templates/default.tmpl" ]; then return; fi
   say "unpacking Alertmanager (Debian's) into $bin"
   scratch="$(mktemp -d)"
   (cd "$scratch" && apt_download prometheus-alertmanager && dpkg-deb -x prometheus-alertmanager_*.deb . \
-    && mkdir -p "$bin" && install usr/bin/prometheus-alertmanager usr/bin/amtool "$bin")
+    && mkdir -p "$bin" && install usr/bin/prometheus-alertmanager usr/bin/amtool "$bin" \
+    && { [ -e "$templates/default.tmpl" ] || as_root install -D -m 644 -t "$templates" ".$templates"/*.tmpl; })
   rm -rf "$scratch"
 }
 # Moves the clock of a process that preloads it. Unpacked and not installed, as etcd.
