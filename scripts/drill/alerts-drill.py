@@ -410,12 +410,12 @@ def log_hangs_and_many_push(cluster: Cluster, _: drills.Users) -> Undo:
     # segment, because the first is written at startup.
     all_again(cluster, INGESTERS, "--testing.storage-faults=write /00000000000000000002 hang")
     # One tenant may use at most half of the limit, so several tenants push. The drill's regular clients continue through the other front-end process.
-    again(cluster, "front-0", "--distributor.inflight-bytes-max=4KB", "--auth.multitenancy-enabled=true")
+    again(cluster, "front-0", "--distributor.inflight-bytes-max=16KiB", "--auth.multitenancy-enabled=true")
     tenants = itertools.cycle(["team-a", "team-b", "team-c", "team-d"])
 
     def push_one() -> None:
         now = int(time.time())
-        exercised.ask(cluster.url("front-0") + f"/ingest?name=many&from={now}&until={now + 1}", "POST", b"a;b;c;d;e;f;g;h;i;j;k;l;m;n;o;p 1\n" * 4,
+        exercised.ask(cluster.url("front-0") + f"/ingest?name=many&from={now}&until={now + 1}", "POST", b"a;b;c;d;e;f;g;h;i;j;k;l;m;n;o;p 1\n" * 16,
                       {"x-scope-orgid": next(tenants)})
     many = Crowd(80, push_one, 0.1)
 
