@@ -186,13 +186,17 @@ impl<'a> FunctionSeriesBuilder<'a> {
                 .map(|(bucket, value)| TotalOfAllFunctionsAtTime { timestamp: grid.timestamp(bucket), value })
                 .collect(),
         };
-        let points = points.into_iter().filter(|(_, points)| !points.is_empty());
+        // Many series share a group or a name, so their texts are compared only once.
+        let (group_ranks, name_ranks) = (rank(&groups), rank(&names));
+        let mut points = Vec::from_iter(points.into_iter().filter(|(_, points)| !points.is_empty()));
+        points.sort_unstable_by_key(|((group, function), _)| {
+            (group_ranks[*group as usize], name_ranks[*function as usize])
+        });
         let totals = groups.iter().zip(totals).filter(|(_, points)| !points.is_empty());
         let mut answer = FunctionSeriesResult {
-            functions: points.map(of_function).collect(),
+            functions: points.into_iter().map(of_function).collect(),
             totals: totals.map(of_totals).collect(),
         };
-        answer.functions.sort_by(|left, right| (&left.group, &left.function).cmp(&(&right.group, &right.function)));
         answer.totals.sort_by(|left, right| left.group.cmp(&right.group));
         Ok(answer)
     }
@@ -209,6 +213,15 @@ fn merge_buckets<T: Copy + Default + PartialEq>(points: &mut Points<T>, mut add:
         same
     });
     points.retain(|(_, value)| *value != T::default());
+}
+
+/// Returns the position that each value would have after sorting.
+fn rank<T: Ord>(values: &[T]) -> Vec<usize> {
+    let mut order = Vec::from_iter(0..values.len());
+    order.sort_unstable_by_key(|at| &values[*at]);
+    let mut ranks = vec![0; values.len()];
+    order.into_iter().enumerate().for_each(|(rank, at)| ranks[at] = rank);
+    ranks
 }
 
 fn by_number<T>(numbers: HashMap<T, u32>) -> Vec<T> {
