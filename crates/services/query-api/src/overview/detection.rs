@@ -30,6 +30,17 @@ pub(super) struct Detection {
     pub(super) histories: Vec<Arc<History>>,
     /// A query that fails leaves a note, because the other verdicts are still useful.
     pub(super) failure: Option<StatusError>,
+    /// Whether a function has risen in some pod.
+    has_suspicion: bool,
+}
+
+/// The functions whose history is read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Watched {
+    /// Those that cost enough to have risen. They show whether the service is calm, but the search for a cause needs more.
+    Costly,
+    /// All that a cause can name.
+    All,
 }
 
 /// A moment of a service that is to be judged.
@@ -61,6 +72,21 @@ impl<'a> Look<'a, '_> {
         &self,
         is_chosen: &(dyn Fn(&KindProfiles<'a>) -> bool + Sync),
     ) -> Result<Detection, StatusError> {
+        // In every minute, some cheap function is new on the watch list. Its history would cost far more to read than the minute.
+        if self.records.reads_only_news() {
+            let found = Box::pin(self.examine_kinds(is_chosen, Watched::Costly)).await?;
+            if !found.has_suspicion {
+                return Ok(found);
+            }
+        }
+        Box::pin(self.examine_kinds(is_chosen, Watched::All)).await
+    }
+
+    async fn examine_kinds(
+        &self,
+        is_chosen: &(dyn Fn(&KindProfiles<'a>) -> bool + Sync),
+        watched: Watched,
+    ) -> Result<Detection, StatusError> {
         let mut found = Detection::default();
         let Some((main, others)) = self.kinds.split_first() else { return Ok(found) };
         // If several verdicts are about one trouble, the first is shown. A wait is more informative than the line that unlocks, and a leak
@@ -77,8 +103,11 @@ impl<'a> Look<'a, '_> {
         });
         for kind in [main].into_iter().chain(others) {
             let Some(today) = kind.read_grid(self.moment(), choose_history(self.until_ms)).await? else { continue };
-            let outcome = Box::pin(self.examine(kind, today, is_chosen(kind), &mut found)).await;
+            let outcome = Box::pin(self.examine(kind, today, is_chosen(kind), watched, &mut found)).await;
             found.failure = found.failure.or(outcome.err());
+            if watched == Watched::Costly && found.has_suspicion {
+                break;
+            }
             // Later kinds need only the functions of the main one.
             found.histories.iter_mut().skip(1).filter_map(Arc::get_mut).for_each(|it| it.today.forget_functions());
         }
@@ -91,6 +120,7 @@ impl<'a> Look<'a, '_> {
         kind: &KindProfiles<'a>,
         mut today: Grid,
         is_chosen: bool,
+        watched: Watched,
         found: &mut Detection,
     ) -> Result<(), StatusError> {
         if let Some(main) = found.histories.first() {
@@ -99,9 +129,17 @@ impl<'a> Look<'a, '_> {
         } else {
             today.mark_stopped_pods();
         }
-        let functions = if is_chosen { kind.choose_functions(&today, self.lasting).await? } else { BTreeSet::new() };
+        let mut functions =
+            if is_chosen { kind.choose_functions(&today, self.lasting).await? } else { BTreeSet::new() };
+        if watched == Watched::Costly {
+            functions = kind.list_costly(self.moment(), &today, &functions, self.lasting).await?;
+        }
         let today = kind.add_functions(self.moment(), today, &functions).await?;
         let (history, suspicions) = Box::pin(self.test(kind, today, &functions)).await?;
+        found.has_suspicion |= !suspicions.is_empty();
+        if watched == Watched::Costly && found.has_suspicion {
+            return Ok(());
+        }
         let history = Arc::new(history);
         found.histories.push(Arc::clone(&history));
         if kind.kind == self.kinds[0].kind {

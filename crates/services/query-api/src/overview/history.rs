@@ -21,8 +21,7 @@ use flamelake_runtime::query_memory::MemoryReservation;
 use super::records::{KeptRecord, Plan, RecordKey, Records};
 use super::source::KindProfiles;
 use crate::blocking::run_blocking;
-use crate::request::KnownSenders;
-use crate::request::Request;
+use crate::request::{KnownSenders, Request};
 use crate::selection::ResolvedSelection;
 
 /// Returns the whole minutes that are read to judge the moment `until_ms`.
@@ -164,6 +163,25 @@ impl KindProfiles<'_> {
         Box::pin(self.api.in_budget(self.request, choose)).await
     }
 
+    /// Returns those `functions` that cost enough for a rise in a single pod. This reads only the last `minutes` of a grid.
+    pub(super) async fn list_costly(
+        &self,
+        moment: Moment<'_>,
+        grid: &Grid,
+        functions: &BTreeSet<String>,
+        minutes: usize,
+    ) -> Result<BTreeSet<String>, StatusError> {
+        // Memory is judged by its growth, and not by its level.
+        let recent = grid.find_recent_time(minutes).filter(|_| !grid.is_state && !functions.is_empty());
+        let Some(TimeSpan { from_ms, .. }) = recent else { return Ok(functions.clone()) };
+        let key = self.to_record_key(moment, grid.span);
+        let Some(kept) = moment.records.take(&key) else { return Ok(functions.clone()) };
+        let kept = Box::pin(self.read_shares(kept, functions, from_ms)).await?;
+        let costly = kept.record.list_costly(grid, functions, from_ms, minutes);
+        moment.records.put(key, Some(kept));
+        Ok(costly)
+    }
+
     /// Returns a grid of [`Self::read_grid`] with the costs of `functions`.
     pub(super) async fn add_functions(
         &self,
@@ -175,22 +193,40 @@ impl KindProfiles<'_> {
             return Ok(grid);
         }
         let key = self.to_record_key(moment, grid.span);
-        let Some(KeptRecord { mut record, senders }) = moment.records.take(&key) else { return Ok(grid) };
+        let Some(kept) = moment.records.take(&key) else { return Ok(grid) };
+        let kept = Box::pin(self.read_shares(kept, functions, i64::MIN)).await?;
+        let functions = functions.clone();
+        let add = move || {
+            kept.record.add_functions_to(&mut grid, &functions);
+            (grid, kept)
+        };
+        let (grid, kept) = run_blocking(add).await?;
+        moment.records.put(key, Some(kept));
+        Ok(grid)
+    }
+
+    /// Reads what a record lacks of `functions` since `from_ms`.
+    async fn read_shares(
+        &self,
+        mut kept: KeptRecord,
+        functions: &BTreeSet<String>,
+        from_ms: i64,
+    ) -> Result<KeptRecord, StatusError> {
         let mut reads = Vec::new();
-        for missing in record.list_missing(functions) {
+        for missing in kept.record.list_missing(functions, from_ms) {
             reads.push((Box::pin(self.during(missing.0).read_functions(&missing.1)).await?, missing));
         }
-        let (labels, functions) = (self.find_pod_labels(), functions.clone());
+        if reads.is_empty() {
+            return Ok(kept);
+        }
+        let labels = self.find_pod_labels();
         let update = move || {
             for ((samples, _charge), missing) in reads {
-                record.add_shares(&labels, missing, samples);
+                kept.record.add_shares(&labels, missing, samples);
             }
-            record.add_functions_to(&mut grid, &functions);
-            (grid, record)
+            kept
         };
-        let (grid, record) = run_blocking(update).await?;
-        moment.records.put(key, Some(KeptRecord { record, senders }));
-        Ok(grid)
+        run_blocking(update).await
     }
 
     /// Reads the samples of `functions` for each pod and minute.

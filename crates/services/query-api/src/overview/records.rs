@@ -99,9 +99,13 @@ impl Records {
         *self.has_new_label.get_mut() &= reading != Reading::Full;
     }
 
+    pub(super) fn reads_only_news(&self) -> bool {
+        matches!(self.reading, Some(Reading::New { .. }))
+    }
+
     pub(super) fn note_new_label(&self) {
         // A full read has just listed the labels, so listing them again would not help.
-        if matches!(self.reading, Some(Reading::New { .. })) {
+        if self.reads_only_news() {
             self.has_new_label.store(true, Ordering::Relaxed);
         }
     }

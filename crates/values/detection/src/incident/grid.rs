@@ -170,7 +170,7 @@ pub struct Grid {
     /// What the costs are.
     pub measure: Measure,
     /// Whether the costs are snapshots, such as memory in use.
-    pub(super) is_state: bool,
+    pub is_state: bool,
     /// Whether profilers of machines have sent the profiles. They send nothing for an idle process.
     pub(super) is_from_machines: bool,
     pub(super) excuses: Excuses,

@@ -3,6 +3,7 @@
 //! A record can move on in time. So the check that runs every minute reads only the newest minutes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use flamelake_model::function_series::FunctionSeriesResult;
 use flamelake_model::{MINUTE_MS, SECOND_MS};
@@ -68,8 +69,8 @@ pub struct Record {
     /// The last time at which new profiles have had the same senders and excuses as the record.
     confirmed_ms: i64,
     pods: BTreeMap<PodId, PodRecord>,
-    /// For each function that has been read, the time up to which its shares are right.
-    functions: BTreeMap<String, i64>,
+    /// For each function that has been read, the time in which its shares are right.
+    functions: BTreeMap<String, Range<i64>>,
 }
 
 impl Record {
@@ -161,7 +162,7 @@ impl Record {
         let least = if self.is_from_machines { Presence::Began } else { Presence::Covered };
         self.pods.retain(|_, pod| pod.minutes.iter().any(|minute| minute.presence >= least));
         let changed_ms = span.from_ms + first_change as i64 * MINUTE_MS;
-        self.functions.values_mut().for_each(|until_ms| *until_ms = changed_ms.min(*until_ms));
+        self.functions.values_mut().for_each(|known| known.end = changed_ms.min(known.end));
     }
 
     /// What earlier profiles have said about the senders holds until the last of them has left the record.
@@ -182,17 +183,22 @@ impl Record {
         self.span = span;
         let count = self.to_minute(span.until_ms);
         // A function that has not been requested for a while is no longer costly.
-        self.functions.retain(|_, until_ms| *until_ms + UNREQUESTED_MS > span.until_ms);
+        let is_stale = |_: &String, known: &mut Range<i64>| known.end + UNREQUESTED_MS <= span.until_ms;
+        let stale = BTreeMap::from_iter(self.functions.extract_if(.., is_stale));
         for pod in self.pods.values_mut() {
             move_window(&mut pod.minutes, dropped, count);
-            pod.shares.retain(|function, _| self.functions.contains_key(function));
+            stale.keys().for_each(|function| drop(pod.shares.remove(function)));
             pod.shares.values_mut().for_each(|shares| move_window(shares, dropped, count));
         }
     }
 
-    /// Says which of the `functions` must be read for which time. Those that lack only a few minutes are read apart from the others.
-    pub fn list_missing(&self, functions: &BTreeSet<String>) -> Vec<(TimeSpan, BTreeSet<String>)> {
-        let find_start = |function: &String| self.functions.get(function).map_or(0, |it| *it).max(self.span.from_ms);
+    /// Says which of the `functions` must be read for which time, so that they are known since `from_ms`. Those that lack only a few
+    /// minutes are read apart from the others.
+    pub fn list_missing(&self, functions: &BTreeSet<String>, from_ms: i64) -> Vec<(TimeSpan, BTreeSet<String>)> {
+        let from_ms = from_ms.max(self.span.from_ms);
+        let find_start = |function: &String| {
+            self.functions.get(function).filter(|known| known.contains(&from_ms)).map_or(from_ms, |known| known.end)
+        };
         let missing = Vec::from_iter(functions.iter().filter(|function| find_start(function) < self.span.until_ms));
         let latest = missing.iter().map(|function| find_start(function)).max();
         let (current, behind): (BTreeSet<String>, _) =
@@ -212,7 +218,8 @@ impl Record {
     ) {
         let (first, count) = (self.to_minute(span.from_ms), self.to_minute(self.span.until_ms));
         for (function, shares) in self.pods.values_mut().flat_map(|pod| &mut pod.shares) {
-            if functions.contains(function) {
+            // New minutes are still empty, which is quicker to see than whether the name is in the set.
+            if shares[first..].iter().any(|share| *share > 0) && functions.contains(function) {
                 shares[first..].fill(0);
             }
         }
@@ -232,7 +239,42 @@ impl Record {
                 }
             }
         }
-        self.functions.extend(functions.into_iter().map(|function| (function, span.until_ms)));
+        for function in functions {
+            let known = self.functions.entry(function).or_insert(span.from_ms..span.from_ms);
+            let is_continued = (known.start..=known.end).contains(&span.from_ms);
+            *known = if is_continued { known.start } else { span.from_ms }..span.until_ms;
+        }
+    }
+
+    /// Returns those `functions` that cost enough for a rise in some pod of a grid, in each of its last `lasting` minutes with a profile.
+    /// They must be known since `from_ms`. Before that time, each of them is assumed to cost as much as its pod.
+    pub fn list_costly(
+        &self,
+        grid: &Grid,
+        functions: &BTreeSet<String>,
+        from_ms: i64,
+        lasting: usize,
+    ) -> BTreeSet<String> {
+        let (offset, first_known) = (self.to_minute(grid.span.from_ms), self.to_minute(from_ms));
+        let least = grid.find_least_change();
+        let mut costly = BTreeSet::new();
+        for (id, pod) in grid.pods.iter().filter(|(_, pod)| pod.is_judged()) {
+            let totals = pod.totals.iter().enumerate().take(pod.stop.map_or(usize::MAX, |stop| stop.minute));
+            let profiled = totals.filter_map(|(minute, total)| Some((offset + minute, (*total)?)));
+            let mut recent = Vec::from_iter(profiled.rev().take(lasting));
+            if recent.len() < lasting || recent.iter().any(|(_, total)| to_cost(*total, u16::MAX) < least) {
+                continue;
+            }
+            recent.retain(|(minute, _)| *minute >= first_known);
+            if recent.is_empty() {
+                return functions.clone();
+            }
+            for (function, shares) in self.pods.get(id).into_iter().flat_map(|pod| &pod.shares) {
+                let is_costly = recent.iter().all(|(minute, total)| to_cost(*total, shares[*minute]) >= least);
+                costly.extend(is_costly.then(|| functions.get(function)).flatten());
+            }
+        }
+        costly.into_iter().cloned().collect()
     }
 
     /// Returns the totals of `span`, which the record must cover.
@@ -261,9 +303,8 @@ impl Record {
             for (function, shares) in known.filter(|(function, _)| functions.contains(*function)) {
                 let shares = &shares[window.clone()];
                 if shares.iter().any(|share| *share > 0) {
-                    let to_cost =
-                        |(total, share): (&Option<f64>, &u16)| Some((*total)? * f64::from(*share) / WHOLE_SHARE);
-                    pod.functions.insert(function.clone(), pod.totals.iter().zip(shares).map(to_cost).collect());
+                    let costs = pod.totals.iter().zip(shares).map(|(total, share)| Some(to_cost((*total)?, *share)));
+                    pod.functions.insert(function.clone(), costs.collect());
                 }
             }
         }
@@ -333,6 +374,10 @@ impl PodRecord {
     }
 }
 
+fn to_cost(total: f64, share: u16) -> f64 {
+    total * f64::from(share) / WHOLE_SHARE
+}
+
 fn group_by_pod<'a>(
     labels: &PodLabels,
     processes: &'a [ProcessPushHistory],
@@ -389,7 +434,7 @@ mod tests {
             excuses: Excuses::default(),
             confirmed_ms: span.until_ms,
             pods: [(PodId::default(), PodRecord { minutes, ..PodRecord::default() })].into(),
-            functions: [("work".to_owned(), span.until_ms)].into(),
+            functions: [("work".to_owned(), span.from_ms..span.until_ms)].into(),
         }
     }
 
@@ -413,8 +458,35 @@ mod tests {
 
             let expected = [11, newer[0], newer[1], newer[2]].map(|sum| Some(sum as f64));
             assert_eq!(record.to_grid(span).pods[&PodId::default()].totals, expected);
-            let missing = record.list_missing(&["work", "new"].map(str::to_owned).into());
+            let missing = record.list_missing(&["work", "new"].map(str::to_owned).into(), 0);
             assert_eq!(Vec::from_iter(missing.iter().map(|(span, _)| span.from_ms / MINUTE_MS)), [first_missing, 1]);
         }
+    }
+
+    #[test]
+    fn a_function_that_was_read_for_the_last_minutes_still_lacks_its_history() {
+        let mut record = draw(0, &[1; 6]);
+        let new = BTreeSet::from(["new".to_owned()]);
+        let mut read_since = |minute: i64| {
+            let (span, names) = record.list_missing(&new, minute * MINUTE_MS).pop()?;
+            record.add_shares(&PodLabels::default(), (span, names), FunctionSeriesResult::default());
+            Some(span.from_ms / MINUTE_MS)
+        };
+        assert_eq!([3, 4, 3, 0, 0].map(&mut read_since), [Some(3), None, None, Some(0), None]);
+    }
+
+    #[test]
+    fn a_function_is_costly_if_it_may_cost_enough_in_each_of_the_last_minutes() {
+        let mut record = draw(0, &[1; 4]);
+        let shares = [("busy", [0, 1, 1, 1]), ("new", [0, 0, 1, 1]), ("paused", [1, 1, 0, 1]), ("unwatched", [1; 4])];
+        let shares = shares.map(|(name, shares)| (name.to_owned(), shares.map(|share| share * u16::MAX).to_vec()));
+        record.pods.entry(PodId::default()).or_default().shares = shares.into();
+        let grid = record.to_grid(record.span);
+        let watched = ["busy", "new", "paused"].map(str::to_owned).into();
+
+        let list = |minute: i64| Vec::from_iter(record.list_costly(&grid, &watched, minute * MINUTE_MS, 3));
+        assert_eq!(list(0), ["busy"]);
+        assert_eq!(list(2), ["busy", "new"]);
+        assert_eq!(list(4), ["busy", "new", "paused"]);
     }
 }
