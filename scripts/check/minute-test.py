@@ -12,6 +12,7 @@ import re
 import signal
 import sys
 import tempfile
+import threading
 from collections.abc import Collection, Iterable
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
@@ -156,14 +157,40 @@ def await_queriers(cluster: SimulatedCluster, fleet: Fleet, names: list[str]) ->
         sys.exit(f"the ring does not have the queriers {names}")
 
 
-def expect_told_once(what: str, fleet: Fleet, messages: list[str], services: list[str]) -> None:
-    def count() -> list[int]:
-        return [len(re.findall(rf"\b{service}\b.*retryLoop", "\n".join(messages))) for service in services]
-    any(all(count()) for _ in exercised.attempts())
-    expect(what, set(count()) == {1} and fleet.list_troubled() == services, f"{len(services)} services in {len(messages)} messages, {count()}")
+@dataclasses.dataclass
+class Chat:
+    """What the chat has accepted, and which querier may be posting to it (docs/design/life.md#sending)."""
+    documents: pathlib.Path
+    messages: list[str]
+    outage: threading.Event
+    # Nobody gives up the claim of a killed querier.
+    dead_claims: dict[str, int] = dataclasses.field(default_factory=dict)
+
+    def read_claims(self) -> dict[str, int]:
+        versions = sorted(self.documents.glob("*.json"))
+        return dict(json.loads(versions[-1].read_text()).get("claims", {}))
+
+    def await_receipts(self) -> None:
+        """Waits until no querier is posting. A kill, or a jump of the clock beyond its claim, would rightly repeat its message."""
+        if not any(self.read_claims() in ({}, self.dead_claims) for _ in exercised.attempts()):
+            sys.exit(f"a querier keeps its claim on the chat: {self.read_claims()}")
+
+    def count_lines(self, services: list[str]) -> list[int]:
+        return [len(re.findall(rf"\b{service}\b.*retryLoop", "\n".join(self.messages))) for service in services]
 
 
-def share_and_kill(cluster: SimulatedCluster, messages: list[str]) -> None:
+def expect_told_once(what: str, fleet: Fleet, chat: Chat, services: list[str]) -> None:
+    """Lets the faults last for five more minutes, which is longer than a claim and the pause between two messages."""
+    for _ in range(5):
+        chat.await_receipts()
+        fleet.run(1, services)
+    any(all(chat.count_lines(services)) for _ in exercised.attempts())
+    chat.await_receipts()
+    counts = chat.count_lines(services)
+    expect(what, set(counts) == {1} and fleet.list_troubled() == services, f"{len(services)} services in {len(chat.messages)} messages, {counts}")
+
+
+def share_and_kill(cluster: SimulatedCluster, chat: Chat) -> None:
     services = [f"shop-{number:02}" for number in range(60)]
     first, second = services[:12], services[:24]
     fleet = Fleet(cluster.clock, [], [], pods=1)
@@ -176,15 +203,18 @@ def share_and_kill(cluster: SimulatedCluster, messages: list[str]) -> None:
     expect("any of them says that all are checked", checked["services_for_incidents"] == 60, checked["services_for_incidents"])
 
     fleet.run(2, first)
-    fleet.push_minute(second)
-    fleet.clock.judge_minute(fleet.now, fleet.urls)
-    # It may have stored its incidents without having sent them.
+    expect_told_once("the chat hears once of the incidents of three queriers", fleet, chat, first)
+
+    chat.outage.set()
+    fleet.run(3, second)
+    expect("further incidents are stored while the chat is down", fleet.list_troubled() == second, len(fleet.list_troubled()))
     cluster.stop(QUERIERS[2], signal.SIGKILL)
     await_queriers(cluster, fleet, QUERIERS[:2])
     shares = [checks for checks, in fleet.count_minute(CHECKS, faulty=second)]
     expect("two queriers take over in the next minute", sum(shares) == 60, shares)
-    fleet.run(4, second)
-    expect_told_once("the chat hears once of each incident, before and after the kill", fleet, messages, second)
+    chat.dead_claims = chat.read_claims()
+    chat.outage.clear()
+    expect_told_once("the chat hears once of each incident, before and after the kill", fleet, chat, second)
 
     cluster.role(QUERIERS[2])
     cluster.ready(QUERIERS[2])
@@ -192,7 +222,7 @@ def share_and_kill(cluster: SimulatedCluster, messages: list[str]) -> None:
     fleet.run(1, second)
     shares = [checks for checks, in fleet.count_minute(CHECKS, faulty=second)]
     expect("a querier that joins checks its services at once", sum(shares) == 60 and min(shares) >= 12, shares)
-    expect_told_once("and tells nothing again", fleet, messages, second)
+    expect_told_once("and tells nothing again", fleet, chat, second)
     expect("its start is no gap of the server", not fleet.list_findings().get("notes"), fleet.list_findings().get("notes"))
     fleet.run(3)
     expect("all incidents end", not fleet.list_troubled(), fleet.list_troubled())
@@ -200,12 +230,13 @@ def share_and_kill(cluster: SimulatedCluster, messages: list[str]) -> None:
 
 def test_shared(folder: pathlib.Path) -> None:
     roles = dict.fromkeys(QUERIERS, "distributor,querier") | {"back": "ingester,store-gateway,compactor"}
-    with receive_messages() as (chat, messages):
-        cluster = SimulatedCluster(folder, roles, [*FLAGS, f"--findings.webhook-url={chat}", "--findings.notify-incidents=true"])
+    outage = threading.Event()
+    with receive_messages(outage) as (url, messages):
+        cluster = SimulatedCluster(folder, roles, [*FLAGS, f"--findings.webhook-url={url}", "--findings.notify-incidents=true"])
         cluster.clock = FakeClock(folder, END - 3600)
         with cluster:
             cluster.clock.set(END)
-            share_and_kill(cluster, messages)
+            share_and_kill(cluster, Chat(folder / "bucket/tenants/anonymous/findings", messages, outage))
 
 
 def main() -> None:

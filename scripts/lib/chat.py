@@ -7,14 +7,17 @@ from collections.abc import Iterator
 
 
 @contextlib.contextmanager
-def receive_messages() -> Iterator[tuple[str, list[str]]]:
-    """Stands in for Slack. Yields its address, and the texts that it gets."""
+def receive_messages(outage: threading.Event | None = None) -> Iterator[tuple[str, list[str]]]:
+    """Stands in for Slack. Yields its address, and the texts that it accepts. It refuses all while `outage` is set."""
     texts: list[str] = []
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_POST(self) -> None:
-            texts.append(json.loads(self.rfile.read(int(self.headers["content-length"])))["text"])
-            self.send_response(200)
+            is_down = outage is not None and outage.is_set()
+            text = json.loads(self.rfile.read(int(self.headers["content-length"])))["text"]
+            if not is_down:
+                texts.append(text)
+            self.send_response(503 if is_down else 200)
             self.end_headers()
 
         def log_message(self, *_: object) -> None:
