@@ -46,17 +46,20 @@ import_server() {
 import_server old "$named/flamelake"
 import_server new "$named/flamelake"
 previous="$named/previous"
+charts=(helm/flamelake)
 if is_selected upgrade; then
   mkdir "$previous"
   git archive $previous_commit helm docs | tar -x -C "$previous"
   built="${FLAMELAKE_PREVIOUS:-$(PYTHONPATH=scripts/lib python3 -c "import releases; print(releases.build_release('$previous_commit'))")}"
   ln -s "$(realpath "$built")" "$previous/flamelake"
   import_server $previous_tag "$previous/flamelake"
-  old_etcd="$(sed -n 's|^  image: quay.io/\(coreos/etcd.*\)|\1|p' "$previous/helm/flamelake/values.yaml")"
-  $node image "$registry/$old_etcd" '"Cmd": ["etcd"]' etcd etcdctl
+  charts+=("$previous/helm/flamelake")
 fi
-others="$($node run helm template helm/flamelake --values helm/flamelake/values-trial.yaml --values helm/flamelake/values-zones.yaml \
-  --set-json 'externalEtcd.endpoints=[]' --set "global.imageRegistry=$registry,trial.etcd.replicaCount=3,gateway.enabled=true" | sed -n 's/^ *image: //p' | sort -u)"
+list_images() {
+  $node run helm template "$1" --values "$1/values-trial.yaml" --values "$1/values-zones.yaml" \
+    --set-json 'externalEtcd.endpoints=[]' --set "global.imageRegistry=$registry,trial.etcd.replicaCount=3,gateway.enabled=true" | sed -n 's/^ *image: //p'
+}
+others="$(for chart in "${charts[@]}"; do list_images "$chart" || exit; done | sort -u)"
 for image in $others; do
   case $image in
     */etcd:*) $node image "$image" '"Cmd": ["etcd"]' etcd etcdctl ;;

@@ -8,7 +8,7 @@ import time
 
 from alert_watch import AlertWatch
 from helm_release import COMMON, Object, Release, require, wait_until
-from manual_reader import Reader, find_block
+from manual_reader import Reader
 from push_ledger import Ledger
 from surroundings import STORAGE_AND_ETCD, create_bucket, create_etcd_certificate
 
@@ -65,7 +65,7 @@ def upgrade(release: Release) -> None:
     reader = Reader(release, pathlib.Path(os.environ["PREVIOUS_CHECKOUT"]))
     reader.type("helm install flamelake helm/flamelake -f my-values.yaml --wait --timeout 10m\n")
     # An installation that was upgraded before has the values that its manual left behind.
-    reader.follow(KUBERNETES, "Upgrades", TAG=previous_tag)
+    reader.follow(KUBERNETES, "Upgrade the pods", TAG=previous_tag)
     with AlertWatch(release) as alerts:
         acme, globex = add_customers(reader, release.url("flamelake-distributor"), release.url("flamelake-querier"))
         release.say(f"installed {previous_tag} with two customers")
@@ -104,8 +104,7 @@ def create_backup_place(release: Release) -> Object:
 
 def add_customers(reader: Reader, push_url: str, query_url: str) -> list[Ledger]:
     """Turns tokens on, and returns a ledger for each of two new tenants."""
-    # The manual of the last release may lack this section.
-    reader.type(find_block((exercised.ROOT / "docs" / KUBERNETES).read_text(), "Tenants and tokens", 0))
+    reader.follow(KUBERNETES, "Tenants and tokens")
     reader.variables |= {"FLAMELAKE_URL": query_url, "FLAMELAKE_TOKEN": (reader.folder / "operator.txt").read_text().split()[0]}
     wait_until(lambda: "Terminating" not in reader.type("kubectl get pods\n"), "the pods without tokens are gone")
     ledgers = []
