@@ -8,6 +8,7 @@ BUCKET_OUTAGE: seconds for which the bucket is unavailable in that drill (defaul
 FLAMELAKE_BIN: the server binary.
 FLAMELAKE_PREVIOUS: an older server binary, to upgrade from and to roll back to."""
 import base64
+import collections
 import json
 import os
 import pathlib
@@ -126,9 +127,16 @@ def metric(cluster: Cluster, name: str, which: str) -> float:
 
 
 def busiest(cluster: Cluster) -> str:
-    """Returns the ingester that has received the most profiles, so that its failure puts data at risk."""
-    ingesters = [name for name in cluster.roles if name.startswith("ingester")]
-    return max(ingesters, key=lambda name: metric(cluster, name, "flamelake_ingester_profiles_total"))
+    """Returns the ingester that now receives the most profiles, so that its failure puts data at risk. A total would mislead after a restart."""
+    def count() -> collections.Counter[str]:
+        ingesters = [name for name in cluster.roles if name.startswith("ingester")]
+        return collections.Counter({name: int(metric(cluster, name, "flamelake_ingester_profiles_total")) for name in ingesters})
+    before = count()
+    for _ in exercised.attempts(pause_seconds=2):
+        received = count() - before
+        if received.total() >= 5:
+            return received.most_common(1)[0][0]
+    sys.exit("no ingester receives profiles")
 
 
 def pause(cluster: Cluster, name: str, seconds: float) -> None:
