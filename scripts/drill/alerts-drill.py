@@ -284,13 +284,15 @@ def bucket_is_slow(cluster: Cluster, _: drills.Users) -> Undo:
     return lambda: all_again(cluster, INGESTERS)
 
 
-@Cause({"FlamelakeQuerySlow": "query_seconds_bucket"})
+@Cause({"FlamelakeQuerySlow": "query_seconds_bucket"}, patience=600)
 def blocks_are_slow_to_read(cluster: Cluster, users: drills.Users) -> Undo:
-    all_again(cluster, GATEWAYS, "--testing.storage-faults=get /blocks/ delay:6s", "--store-gateway.cache-bytes-max=1", "--rpc.query-timeout=300s")
+    # A query of a single block waits for two reads, and must still take more than 30 s.
+    all_again(cluster, GATEWAYS, "--testing.storage-faults=get /blocks/ delay:16s", "--store-gateway.cache-bytes-max=1", "--rpc.query-timeout=300s")
     all_again(cluster, FRONTS, "--rpc.query-timeout=300s", "--querier.timeout=300s")
     probe = drills.Users(cluster)
     probe.run = users.run
-    patient = Crowd(12, lambda: probe.total(timeout=300))
+    # Queries start at a steady pace. If they ended in bunches, the alert's short window would at times have no slow one.
+    patient = Crowd(1, lambda: threading.Thread(target=probe.total, kwargs={"timeout": 300}, daemon=True).start(), pause=6)
     return lambda: (patient.stop(), all_again(cluster, GATEWAYS), all_again(cluster, FRONTS))
 
 
