@@ -2,6 +2,7 @@
 # with the alerts, Grafana with data sources and dashboards, and an agent that pushes profiles of Prometheus.
 # Build the image first (`docker build -f deploy/docker/Dockerfile -t flamelake .`), then `docker compose -f deploy/compose/compose.yaml up`.
 # Push to http://localhost:4040, look at http://localhost:3000 (Grafana) and http://localhost:9090 (alerts). For trial: the keys are public.
+# Operate it from inside a container: `docker compose -f deploy/compose/compose.yaml exec querier-0 flamelake ring --url http://127.0.0.1:4041`.
 name: flamelake
 
 x-flamelake: &flamelake

@@ -1,6 +1,7 @@
 # What every process of the cluster shares; the target comes by flag, name and address are the host's.
 server:
-  admin-listen-port: 4041   # not published: operators' routes, and metrics with the names of tenants
+  http-listen-address: "::"
+  admin-listen-port: 4041   # not published: metrics for Prometheus, and operators' routes from inside the container
 ring:
   etcd:
     endpoints: [etcd-0:2379, etcd-1:2379, etcd-2:2379]

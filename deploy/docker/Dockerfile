@@ -29,6 +29,9 @@ COPY --from=build --chown=65532:65532 /empty /data
 USER 65532:65532
 EXPOSE 4040 9095
 VOLUME ["/data"]
+# The folder and the address are not flags. Any argument would replace flags in CMD, and those in ENTRYPOINT would override the user's file.
+# The server's default folder is ./data, which is the volume.
+WORKDIR /
+ENV FLAMELAKE_LISTEN_ADDRESS=::
 ENV FLAMELAKE_URL=http://127.0.0.1:4040
 ENTRYPOINT ["/usr/bin/flamelake"]
-CMD ["--target=all", "--storage.filesystem.dir=/data"]

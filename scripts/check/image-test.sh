@@ -18,8 +18,8 @@ echo "image-test: checking the image's user and file modes"
 scripts/check/image-files.sh podman "$image"
 
 # The container has no network except loopback, so the image must be self-contained. The client is the `flamelake` command in the same container.
-start() {
-  podman run --detach --name "$name" --read-only --cap-drop ALL --security-opt no-new-privileges --network none --volume "$name:/data" "$image" >/dev/null
+start() { # FLAG…
+  podman run --detach --name "$name" --read-only --cap-drop ALL --security-opt no-new-privileges --network none --volume "$name:/data" "$image" "$@" >/dev/null
   until_well query types || { podman logs "$name" >&2; fail "the server did not become ready"; }
 }
 
@@ -34,8 +34,14 @@ grep -q '<script' "$scratch/page" || fail "the image does not serve the web UI"
 podman kill --signal KILL "$name" >/dev/null
 podman wait "$name" >/dev/null
 podman rm "$name" >/dev/null
-start
-top_of image-test | diff "$scratch/before" - || fail "the query result changed after the SIGKILL"
+start --limits.retention_period=90d
+top_of image-test | diff "$scratch/before" - || fail "the query result changed after the SIGKILL and a start with a flag"
+
+echo "image-test: checking that the server listens on all interfaces, and is operated from inside"
+process="$(podman inspect --format '{{.State.Pid}}' "$name")"
+# A server that listens on 127.0.0.1 does not answer at this other address of the container.
+nsenter "--net=/proc/$process/ns/net" curl --silent --fail --noproxy '*' --output /dev/null http://127.0.0.2:4040/ready || fail "the server listens only on loopback"
+podman exec "$name" flamelake ring >/dev/null || fail "a command inside the container is not an operator"
 
 echo "image-test: checking that the server shuts down cleanly"
 podman stop --time 60 "$name" >/dev/null

@@ -49,6 +49,8 @@ install_into /dev/null /etc/flamelake/flamelake.yaml
 inside systemctl start flamelake
 until_well well flamelake || give_up "flamelake.service did not become ready"
 [ "$(inside stat --format %u "/proc/$(process flamelake)")" != 0 ] || fail "flamelake.service runs as root"
+inside flamelake ring >/dev/null || give_up "root is not an operator"
+! inside runuser --user nobody -- flamelake ring >/dev/null 2>&1 || fail "another user is an operator"
 push one-process
 survives flamelake one-process
 ends_well flamelake
