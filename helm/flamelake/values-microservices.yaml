@@ -16,7 +16,5 @@ flamelake:
       autoscaling: {enabled: true, minReplicas: 2, maxReplicas: 20}
     querier:
       autoscaling: {enabled: true, minReplicas: 2, maxReplicas: 20}
-# For production, give the members mutual TLS. This line requires cert-manager.
-# tls: {internal: {certManager: {enabled: true}}}
 networkPolicy:
   enabled: true

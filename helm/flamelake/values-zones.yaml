@@ -21,7 +21,5 @@ flamelake:
     distributor: {replicaCount: 3}
     store-gateway: {replicaCount: 3}
     querier: {replicaCount: 3}
-# For production, give the members mutual TLS. This line requires cert-manager.
-# tls: {internal: {certManager: {enabled: true}}}
 networkPolicy:
   enabled: true

@@ -1,9 +1,10 @@
 # Flamelake on Kubernetes. The defaults install one process with a disk, for tests and small teams. For clusters, see values-microservices.yaml,
 # values-zones.yaml, values-trial.yaml, values-small.yaml and values-large.yaml in this folder. README.md explains them all.
+# A section with `enabled: false` ignores its other values. Helm refuses other values that would have no effect.
 # Values have the same names as in the Pyroscope chart where they mean the same. `pyroscope:` is accepted in place of `flamelake:`.
 
 # Do not set this. It shows the templates whether `helm upgrade --reuse-values` has kept the defaults of an earlier release.
-defaultsOf: 0.8.0-df9262d1
+defaultsOf: 0.8.0-e0309683
 
 nameOverride: ""
 fullnameOverride: ""
@@ -193,6 +194,7 @@ flamelake:
 
 # Where blocks are stored, and in a cluster also the log. Without existingSecret, the pods use their own identity (see serviceAccount).
 storage:
+  # filesystem, s3, gcs or azure. Set only the section of that backend.
   backend: filesystem
   prefix: ""
   s3:
@@ -248,8 +250,9 @@ externalEtcd:
     keys: {ca: ca.crt, cert: tls.crt, key: tls.key}
     serverName: ""
 
-# An etcd and an S3 server to test a cluster. Do NOT use them for data that you need: they have no backups, no TLS and one disk each.
+# An etcd and an S3 server to test a cluster. Do NOT use them for data that you need: they have no backups, and one disk each.
 trial:
+  # When Helm creates this etcd, it generates a certificate for mutual TLS. If Helm cannot see the cluster, as with Argo CD, etcd has no TLS.
   etcd:
     enabled: false
     image: {registry: quay.io, repository: coreos/etcd, tag: v3.5.36}
@@ -265,14 +268,14 @@ trial:
     persistence: {enabled: true, size: 20Gi, storageClassName: ""}
     resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {memory: 512Mi}}
 
-# Certificates of the ports, each in a Secret, for example from cert-manager. Changes need no restart. Empty: no TLS.
+# Certificates of the ports, each in a Secret, for example from cert-manager. Changes need no restart. Empty: no TLS for clients.
 tls:
   # The public port, for agents, Grafana and `helm test`. keys.ca is the CA certificate that `helm test` uses to check the server (empty: those of the
   # image). keys.clientCa is the CA certificate of the clients. clientAuth: none, request (checks a client certificate if there is one) or require.
   public: {existingSecret: "", keys: {cert: tls.crt, key: tls.key, ca: ca.crt, clientCa: ""}, clientAuth: none}
   # The admin port, which probes and monitors also use.
   admin: {existingSecret: "", keys: {cert: tls.crt, key: tls.key}}
-  # Calls between members, with mutual TLS. Use it for every cluster in production.
+  # Members always call each other with mutual TLS, from a secret in the bucket. Set these values only to use your own certificates instead.
   internal:
     # If enabled, cert-manager creates the certificate, with a CA that only this release uses.
     certManager: {enabled: false}
@@ -281,11 +284,11 @@ tls:
     existingSecret: ""
     keys: {cert: tls.crt, key: tls.key, ca: ca.crt}
     serverName: ""
-    # If true, members also accept plain text. Set it only while a running cluster turns TLS on or off (docs/operations/kubernetes.md#turn-on-mutual-tls).
+    # If true, members also accept the bucket's secret. Set it while a running cluster moves to these certificates, or away from them
+    # (docs/operations/kubernetes.md#use-your-own-certificates).
     optional: false
 
 # A Secret with the file of request tokens (docs/security.md). Changes need no restart. Empty: no token is required.
-# With tokens, a cluster also needs tls.internal, or at least an enforced networkPolicy, because its internal port does not check tokens.
 tokens:
   existingSecret: {name: "", key: tokens}
 
@@ -338,7 +341,8 @@ route:
 
 # A proxy in front of the public port that checks users against a password file and sets the tenant. It takes the place of the gateway.
 authProxy:
-  enabled: false
+  # Off unless it is true. If you set existingSecret, you must choose true or false.
+  enabled:
   image: {repository: nginxinc/nginx-unprivileged, tag: 1.30-alpine}
   replicaCount: 2
   # A Secret with the password file (htpasswd). The user name becomes the tenant. The tenant that the client names is ignored.
@@ -348,7 +352,8 @@ authProxy:
 
 # Closes the admin port and the internal port to other pods, but only if the network plugin enforces policies. `helm test` checks that.
 networkPolicy:
-  enabled: false
+  # Off unless it is true. If you set `clients`, you must choose true or false.
+  enabled:
   # Who may call the public port. Empty: everybody.
   clients: []
   # Who may scrape the admin port, e.g. [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
@@ -472,7 +477,8 @@ tenantPerNamespace:
 
 # Runs `flamelake admin backup` on a schedule, and installs the Job for restores (docs/runbooks/backup.md).
 backup:
-  enabled: false
+  # Off unless it is true. If you set the place of the backup, you must choose true or false.
+  enabled:
   schedule: "0 3 * * *"
   # How long older snapshots are kept. Empty: only the newest.
   keep: 7d

@@ -303,8 +303,9 @@ def zones_are_rolled_one_after_the_other():
 
 def common_values_reach_every_pod():
     placement = {"nodeSelector": {"pool": "a"}, "tolerations": [{"key": "pool", "operator": "Exists"}]}
-    values = ALL_ON | {"global": {"imageRegistry": "mirror.example/x", "imagePullSecrets": [{"name": "pull"}]}, "flamelake": ALL_ON["flamelake"] | placement,
-                       "externalEtcd": {"endpoints": []}, "trial": {"s3": {"enabled": True}, "etcd": {"enabled": True}}}
+    values = ALL_ON | NO_BUCKET | {
+        "global": {"imageRegistry": "mirror.example/x", "imagePullSecrets": [{"name": "pull"}]}, "flamelake": ALL_ON["flamelake"] | placement,
+        "externalEtcd": {"endpoints": []}, "trial": {"s3": {"enabled": True}, "etcd": {"enabled": True}}}
     own_etcd = {"enabled": True, "tls": {"existingSecret": "mine"}}
     for more in ({}, {"trial": {"s3": {"enabled": True}}, "etcd": own_etcd}):
         images = set()
@@ -315,7 +316,7 @@ def common_values_reach_every_pod():
         paths = ("flamelake/flamelake", "coreos/etcd", "busybox", "kubectl", "versity/versitygw", "nginxinc/nginx-unprivileged")
         assert images == {f"mirror.example/x/{path}" for path in paths}, images
     for image in ("mirror.example/x/etcd:3", "other.example/etcd:3"):
-        objects = render("values-zones.yaml", values | {"trial": {}, "etcd": own_etcd | {"image": image, "nodeSelector": {"disk": "fast"}}})
+        objects = render("values-zones.yaml", values | {"trial": {}, "storage": {}, "etcd": own_etcd | {"image": image, "nodeSelector": {"disk": "fast"}}})
         spec = next(pod["spec"] for name, _, pod in pods(objects) if name.endswith("etcd"))
         assert spec["containers"][0]["image"] == image and spec["nodeSelector"] == {"disk": "fast"}, spec
 
@@ -668,7 +669,8 @@ def both_spellings():
         assert server_config(render(values={"flamelake": {"structuredConfig": given}}))["auth"] == {"multitenancy-enabled": True}, given
     given = {"runtime_config": {"file": "/x"}, "log": {"level": "debug"}, "server": {"http_idle_timeout": "1m"},
              "limits": {"max-query-length": "1d", "max_query_lookback": "2d", "distributor_usage_groups": {"my_shop": '{service_name="shop"}'}}}
-    config = server_config(render(values={"flamelake": {"structuredConfig": given, "tenantOverrides": {"a": {"ingestion-rate-mb": 1}}}}))
+    config = server_config(render(values={"flamelake": {"structuredConfig": given}}))
+    render(values={"flamelake": {"tenantOverrides": {"a": {"ingestion-rate-mb": 1}}}})
     assert config["runtime-config"] == {"file": "/x"} and config["server"]["http-idle-timeout"] == "1m" and "runtime_config" not in config
     assert config["limits"] == given["limits"], config["limits"]
 
@@ -745,7 +747,7 @@ def a_network_policy_knows_what_is_configured():
     # Identities: keys come from addresses of the node, or from the provider.
     identities = {address for address, _ in egress()[0]}
     assert {"169.254.170.23/32", "fd00:ec2::23/128"} <= identities and (None, 443) in egress()[0]
-    found, _ = egress(storage={"backend": "gcs", "gcs": {"bucketName": "b"}})
+    found, _ = egress(storage=NO_BUCKET["storage"] | {"backend": "gcs", "gcs": {"bucketName": "b"}})
     assert {("169.254.169.252/32", 988), ("169.254.169.254/32", 80), (None, 443)} <= found, found
     assert not any("169.254.169" in str(address) for address, _ in egress(storage=minio)[0])
     # The admin port: for members, and for Prometheus if something of it is on.
@@ -895,7 +897,7 @@ def the_page_for_eks_begins_small_and_closes_the_cluster() -> None:
     single, cluster = values_on_eks()
     objects = render(values=single)
     assert of(objects, "NetworkPolicy") and not of(objects, "StatefulSet") + of(objects, "Certificate") and "ring" not in server_config(objects)
-    assert server_config(render("values-small.yaml", cluster))["server"]["grpc-tls-client-auth"] == "require"
+    assert server_config(render("values-small.yaml", cluster))["ring"]["etcd"]["tls-cert-path"]
 
 
 def the_addresses_of_the_manual_exist() -> None:
@@ -976,7 +978,7 @@ def probes_speak_tls_where_the_port_does():
 
 
 def secrets_make_ports_speak_tls():
-    objects = render(values=SECURE | {"podMonitor": {"enabled": True, "tlsConfig": {"insecureSkipVerify": True}}})
+    objects = render(values=SECURE_CLUSTER | {"podMonitor": {"enabled": True, "tlsConfig": {"insecureSkipVerify": True}}, "externalEtcd": {"endpoints": ["e:2379"]}})
     config = yaml.safe_load(next(each["data"] for each in of(objects, "ConfigMap") if "flamelake.yaml" in each["data"])["flamelake.yaml"])
     server = config["server"]
     assert server["http-tls-client-auth"] == server["grpc-tls-client-auth"] == "require" and config["rpc"]["tls-server-name"] == "flamelake-internal"
@@ -986,21 +988,94 @@ def secrets_make_ports_speak_tls():
     assert {(probe, container[probe]["httpGet"]["port"], container[probe]["httpGet"]["scheme"]) for probe in ("livenessProbe", "readinessProbe")} == {
         ("livenessProbe", "admin", "HTTPS"), ("readinessProbe", "admin", "HTTPS")}
     assert of(objects, "PodMonitor")[0]["spec"]["podMetricsEndpoints"][0]["tlsConfig"] == {"insecureSkipVerify": True}
-    assert {port["appProtocol"] for each in of(objects, "Service") for port in each["spec"]["ports"] if "appProtocol" in port} == {"https"}
+    protocols = {(port["port"], port["appProtocol"]) for each in of(objects, "Service") for port in each["spec"]["ports"] if "appProtocol" in port}
+    assert protocols == {(4040, "https"), (4041, "https"), (4042, "https"), (9095, "tcp")}, protocols
     # No pod but the servers' has a key.
     job = of(objects, "Pod")[0]["spec"]
     shown = {volume["secret"]["secretName"]: volume["secret"].get("items") for volume in job["volumes"] if "secret" in volume}
     assert shown == {"public": [{"key": "ca.crt", "path": "ca.crt"}], "test-client": [{"key": "client.pem", "path": "client.pem"}]}, shown
 
 
-def a_network_policy_stands_in_for_certificates_of_members():
-    def rpc(**values):
+def only_roles_that_await_their_upgrade_allow_insecure() -> None:
+    """With tokens, pods of 0.8.0 start only with that key, and an upgrade by roles restarts them with this chart."""
+    def list_roles(**values: object) -> set[str]:
         objects = render("values-microservices.yaml", {"tokens": SECURE["tokens"], "tests": SECURE["tests"], **values})
-        config = next(each["data"] for each in of(objects, "ConfigMap") if "flamelake.yaml" in each["data"])
-        return yaml.safe_load(config["flamelake.yaml"]).get("rpc", {})
-    assert rpc(networkPolicy={"enabled": True}) == {"allow-insecure": True}
-    assert rpc(flamelake={"structuredConfig": {"rpc": {"allow-insecure": True}}}) == {"allow-insecure": True}
-    assert "allow-insecure" not in rpc(tls={"internal": {"existingSecret": "internal"}}, networkPolicy={"enabled": True})
+        assert "allow-insecure" not in server_config(objects).get("rpc", {})
+        return {name.removeprefix("fl-flamelake-") for name, _, pod in pods(objects) if "--rpc.allow-insecure=true" in pod["spec"]["containers"][0]["args"]}
+
+    upgraded = {"components": {role: {"image": {"tag": "next"}} for role in ("store-gateway", "querier", "compactor")}}
+    assert list_roles(flamelake=upgraded) == {"ingester", "distributor"}
+    assert not list_roles()
+    assert not list_roles(flamelake=upgraded, networkPolicy={"enabled": False})
+    assert not list_roles(flamelake=upgraded, tls=SECURE_CLUSTER["tls"])
+
+
+def the_chart_opens_its_ports() -> None:
+    assert server_config(render())["server"]["http-listen-address"] == ""
+    own = {"flamelake": {"structuredConfig": {"server": {"http_listen_address": "0.0.0.0"}}}}
+    assert server_config(render(values=own))["server"]["http-listen-address"] == "0.0.0.0"
+
+
+def the_etcd_of_a_trial_keeps_its_protocol() -> None:
+    def render_beside(**found: object) -> list[dict]:
+        """Helm's `lookup` finds nothing without a cluster, so the copy of the chart has an answer for each kind."""
+        def answer(text: str) -> str:
+            return re.sub(r'\(lookup "[\w/]+" "(\w+)" (?:[^()]|\([^()]*\))*\)', lambda call: f"(fromJson {json.dumps(json.dumps(found.get(call[1], {})))})", text)
+        with changed_chart("templates/_helpers.tpl", answer) as chart:
+            certificates = pathlib.Path(chart, "templates/_tls.tpl")
+            certificates.write_text(answer(certificates.read_text()))
+            text = helm("template", "fl", chart, f"--values={CHART / 'values-trial.yaml'}")
+        return [each for each in yaml.load_all(text, LOADER) if each]
+
+    def find_certificate(objects: list[dict]) -> dict | None:
+        secret = next((each for each in of(objects, "Secret") if each["metadata"]["name"] == "fl-flamelake-etcd-tls"), None)
+        etcd = next(pod["spec"] for name, _, pod in pods(objects) if name == "fl-flamelake-etcd")
+        assert ("--client-cert-auth=true" in etcd["containers"][0]["args"]) == ("tls-cert-path" in server_config(objects)["ring"]["etcd"]) == bool(secret)
+        return secret
+
+    exists = {"metadata": {}}
+    created = find_certificate(render_beside(ConfigMap=exists))
+    assert created and set(created["data"]) == {"ca.crt", "tls.crt", "tls.key"}
+    assert find_certificate(render_beside(ConfigMap=exists, StatefulSet=exists, Secret=created)) == created
+    assert not find_certificate(render_beside(ConfigMap=exists, StatefulSet=exists)), "an etcd that runs in plain text stays so"
+    assert not find_certificate(render_beside()), "Argo CD must get the same objects each time"
+
+
+def values_without_effect_are_refused() -> None:
+    def given(**config: object) -> dict:
+        return {"flamelake": {"structuredConfig": config}}
+
+    bucket = {"storage": {"backend": "s3", "s3": {"bucketName": "b"}}}
+    single, cluster, trial = "values.yaml", "values-microservices.yaml", "values-trial.yaml"
+    for words, shipped, values in [
+        ("set storage.backend=s3", single, {"storage": {"s3": {"bucketName": "b"}}}),
+        ("set storage.backend=s3", single, given(storage={"s3": {"bucket_name": "b"}})),
+        ("set storage.backend=gcs", cluster, {"storage": {"gcs": {"bucketName": "b"}}}),
+        ("set storage.backend=azure", single, {"storage": {"azure": {"containerName": "c"}}}),
+        ("set trial.s3.enabled=false", trial, bucket),
+        ("trial.s3.enabled selects s3", trial, given(storage={"backend": "gcs"})),
+        ("structuredConfig selects s3", single, {"storage": {"backend": "gcs"}} | given(storage={"backend": "s3", "s3": {"bucket_name": "b"}})),
+        ("without externalEtcd.endpoints", trial, {"externalEtcd": {"existingSecret": {"name": "user"}}}),
+        ("ring.etcd.endpoints names another", trial, given(ring={"etcd": {"endpoints": "e:2379"}})),
+        ("without tls.public.existingSecret", single, {"tls": {"public": {"clientAuth": "require"}}}),
+        ("without tls.internal.existingSecret", cluster, {"tls": {"internal": {"optional": True}}}),
+        ("has no internal port", single, {"tls": {"internal": {"existingSecret": "mine"}}}),
+        ("tls.internal.certManager.enabled=false", cluster, {"tls": {"internal": {"existingSecret": "mine", "certManager": {"enabled": True}}}}),
+        ("podMonitor.tlsConfig", single, {"podMonitor": {"enabled": True, "tlsConfig": {"serverName": "a"}}}),
+        ("gateway.enabled=false", single, {"gateway": {"enabled": True}}),
+        ("components.ROLE.replicaCount", cluster, {"flamelake": {"replicaCount": 3}}),
+        ("components.ingester.enabled", "values-zones.yaml", {"flamelake": {"components": {"ingester": {"enabled": False}, "write": {"enabled": True}}}}),
+        ("authProxy forwards no token", single, ALL_ON | {"tokens": SECURE["tokens"], "tests": SECURE["tests"], "canary": {}}),
+        ("structuredConfig.target", single, given(target="querier")),
+        ("names another file", single, {"flamelake": ALL_ON["flamelake"] | {"structuredConfig": {"runtime_config": {"file": "/x"}}}}),
+        ("log.url", single, bucket | given(log={"url": "bucket"})),
+        ("set authProxy.enabled", single, {"authProxy": {"existingSecret": {"name": "users"}}}),
+        ("set networkPolicy.enabled", single, {"networkPolicy": {"clients": [{"podSelector": {}}]}}),
+        ("set backup.enabled", cluster, {"backup": {"to": {"backend": "s3"}}}),
+    ]:
+        told = helm("template", "fl", str(CHART), f"--values={CHART / shipped}", values=values, ok=False)
+        assert words in told, (words, told)
+    assert not of(render(cluster, {"backup": {"enabled": False, "to": {"backend": "s3"}}}), "CronJob")
 
 
 def one_value_gives_the_members_certificates() -> None:
@@ -1011,24 +1086,22 @@ def one_value_gives_the_members_certificates() -> None:
     objects = cluster()
     [certificate] = [each["spec"] for each in of(objects, "Certificate") if not each["spec"].get("isCA")]
     rpc = server_config(objects)["rpc"]
-    assert certificate["dnsNames"] == [rpc["tls-server-name"]] and not {"allow-insecure", "tls-optional"} & set(rpc), rpc
+    assert certificate["dnsNames"] == [rpc["tls-server-name"]] and "tls-optional" not in rpc, rpc
     volume = {"name": "tls-internal", "secret": {"secretName": certificate["secretName"]}}
     assert all((volume in pod["spec"].get("volumes", [])) == (kind != "Job") for _, kind, pod in pods(objects))
-    assert server_config(cluster(optional=True))["rpc"] == rpc | {"allow-insecure": True, "tls-optional": True}
-    assert not of(cluster(existingSecret="mine"), "Certificate")
+    assert server_config(cluster(optional=True))["rpc"] == rpc | {"tls-optional": True}
 
 
 def the_notes_say_what_other_pods_can_do() -> None:
     safe = values_on_eks()[1] | {"tokens": SECURE["tokens"], "tests": SECURE["tests"], "profiler": {}, "flamelake": ALL_ON["flamelake"] | values_on_eks()[0]["flamelake"]}
     assert "WARNING" not in notes(safe)
+    assert "WARNING" not in notes(safe | {"tokens": {}, "networkPolicy": {}, "flamelake": values_on_eks()[0]["flamelake"]})
     for words, change in {
-        "unless your network plugin enforces .* internal port": {"tls": {}},
-        "optional=false": {"tls": {"internal": {"existingSecret": "mine", "optional": True}}},
-        "without networkPolicy.enabled.* admin port.* bypass authProxy": {"tokens": {}, "networkPolicy": {}, "authProxy": ALL_ON["authProxy"]},
-        "Name your Prometheus": {"tokens": {}, "podMonitor": {"enabled": True}},
+        "unless your network plugin enforces .* trial's etcd": {"etcd": {}, "trial": {"etcd": {"enabled": True}}},
+        "without networkPolicy.enabled.* bypass authProxy": {"tokens": {}, "networkPolicy": {}, "authProxy": ALL_ON["authProxy"]},
+        "with auth.open-admin": {"tokens": {}, "flamelake": {"structuredConfig": {"auth": {"open_admin": True}}}},
         "etcd without a user": {"etcd": {}, "externalEtcd": {"endpoints": ["etcd:2379"]}},
         "etcd admits every certificate": {"etcd": {"enabled": True, "tls": {"certManager": {"enabled": True, "issuerRef": {"name": "company"}}}}},
-        "clientAuth has no effect": {"tls": {"public": {"clientAuth": "require"}}},
         "published without tokens": {"tokens": {}, "ingress": ALL_ON["ingress"]},
     }.items():
         assert re.search(words, notes(safe | change), re.S), words
@@ -1180,7 +1253,7 @@ def dependabot_can_update_every_image_and_strings_still_work() -> None:
         # Dependabot joins these three texts. It would put a slash in front for an empty registry.
         assert isinstance(image, dict) and isinstance(image["tag"], str) and image["repository"] and image.get("registry") != "", path
     common = {"externalEtcd": {"endpoints": []}, "profiler": {"enabled": True}, "alloy": {"enabled": True}}
-    installations = [common | {"trial": {"s3": {"enabled": True}, "etcd": {"enabled": True}}, "gateway": {"enabled": True}},
+    installations = [common | NO_BUCKET | {"trial": {"s3": {"enabled": True}, "etcd": {"enabled": True}}, "gateway": {"enabled": True}},
                      common | ALL_ON | {"etcd": {"enabled": True, "tls": {"existingSecret": "mine"}}}]
 
     def list_images(*settings: str) -> set[str]:
@@ -1260,11 +1333,13 @@ def configurations_are_good(shipped, server, values=None):
 
 # TLS on every port, certificates of clients demanded, request tokens: what `helm test` must pass too.
 SECURE = {
-    "tls": {"public": {"existingSecret": "public", "keys": {"clientCa": "ca.crt"}, "clientAuth": "require"}, "admin": {"existingSecret": "admin"},
-            "internal": {"existingSecret": "internal", "serverName": "flamelake-internal"}},
+    "tls": {"public": {"existingSecret": "public", "keys": {"clientCa": "ca.crt"}, "clientAuth": "require"}, "admin": {"existingSecret": "admin"}},
     "tokens": {"existingSecret": {"name": "tokens"}},
     "tests": {"token": {"existingSecret": {"name": "test-token"}}, "clientCertificate": {"existingSecret": {"name": "test-client"}}},
 }
+SECURE_CLUSTER = SECURE | {"tls": SECURE["tls"] | {"internal": {"existingSecret": "internal", "serverName": "flamelake-internal"}}}
+# Removes the bucket that a shipped file names, so that another store can take its place.
+NO_BUCKET = {"storage": {"s3": {"bucketName": "", "region": ""}}}
 
 
 def secure_secrets(folder, server, addresses=("127.0.0.1",)):
@@ -1402,7 +1477,7 @@ def main():
         for version in VERSIONS:
             check(f"{shipped} on {version}", lambda: valid(shipped, version, None))
         check(f"{shipped} with everything on", lambda: valid(shipped, "1.37", ALL_ON))
-        check(f"{shipped} with TLS and tokens", lambda: valid(shipped, "1.37", SECURE))
+        check(f"{shipped} with TLS and tokens", lambda: valid(shipped, "1.37", SECURE if shipped == "values.yaml" else SECURE_CLUSTER))
         check(f"{shipped}: config keys", lambda: config_keys_exist(shipped, ALL_ON))
         check(f"{shipped}: hardened", lambda: hardened(shipped, ALL_ON))
     check("routes know what each role answers", routes_know_the_roles)
@@ -1410,7 +1485,7 @@ def main():
     check("proxies know what distributors answer", proxies_know_distributors)
     check("old Kubernetes: no sleep before the stop", lambda: valid("values-microservices.yaml", "1.25", None))
     for test in (no_secret_outside_secrets, overrides_restart_nothing, budgets_only_for_more_than_one, zones, all_without_a_disk, groups,
-                 selectors_find_pods, probes_speak_tls_where_the_port_does, secrets_make_ports_speak_tls, a_network_policy_stands_in_for_certificates_of_members, names_fit, what_users_add_is_there, identity_instead_of_keys, monitoring_is_whole,
+                 selectors_find_pods, probes_speak_tls_where_the_port_does, secrets_make_ports_speak_tls, names_fit, what_users_add_is_there, identity_instead_of_keys, monitoring_is_whole,
                  zones_are_rolled_one_after_the_other, common_values_reach_every_pod, the_admin_port_stays_inside, both_spellings, the_bucket_of_structured_config_is_the_bucket,
                  roles_restart_for_their_own_keys, images_are_where_releases_are, a_network_policy_knows_what_is_configured, an_etcd_with_certificates,
                  values_of_pyroscope, ingesters_ask_for_what_they_may_use, examples_are_in_the_documentation,
@@ -1425,7 +1500,8 @@ def main():
                  the_chart_can_be_a_dependency, only_secret_addresses_are_refused, receivers_keep_their_secrets_and_are_reachable,
                  alloy_derives_the_version_as_the_collector_does, the_notes_warn_of_a_profiler_that_cannot_work,
                  one_value_gives_the_members_certificates, the_notes_say_what_other_pods_can_do, the_page_for_eks_begins_small_and_closes_the_cluster,
-                 dependabot_can_update_every_image_and_strings_still_work):
+                 dependabot_can_update_every_image_and_strings_still_work, only_roles_that_await_their_upgrade_allow_insecure, the_chart_opens_its_ports,
+                 the_etcd_of_a_trial_keeps_its_protocol, values_without_effect_are_refused):
         check(test.__name__, test)
 
     refused("additional ?propert.*flamelak", {"flamelak": {}})
@@ -1456,8 +1532,6 @@ def main():
                                             "tls": {"public": {"existingSecret": "public"}}})
     refused("belong together", {"tls": {"public": {"existingSecret": "public", "clientAuth": "require"}}})
     refused("helm test needs a token", {"tokens": {"existingSecret": {"name": "tokens"}}})
-    refused("tls.internal.existingSecret", {"tokens": SECURE["tokens"], "tests": SECURE["tests"], "networkPolicy": {"enabled": False}}, "values-microservices.yaml")
-    refused("without tls.internal.optional", SECURE | {"tls": {"internal": {"existingSecret": "mine", "optional": True}}, "networkPolicy": {"enabled": False}}, "values-microservices.yaml")
     refused("helm test needs a certificate", {"tls": SECURE["tls"]})
     refused("cannot forward client certificates", SECURE | {"gateway": {"enabled": True}}, "values-microservices.yaml")
     refused("authProxy needs", {"authProxy": {"enabled": True}})

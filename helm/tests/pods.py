@@ -290,7 +290,7 @@ def secure():
     """TLS on every port, to etcd too, both ways inside, certificates of clients and tokens demanded: the same cluster comes up and `helm test` passes."""
     with tempfile.TemporaryDirectory() as folder:
         own_etcd = {"trial": {"etcd": {"enabled": False}}, "etcd": {"enabled": True, "tls": {"existingSecret": "internal"}}}
-        world = World(folder, 2, chart.SECURE | own_etcd)
+        world = World(folder, 2, chart.SECURE_CLUSTER | own_etcd)
         secrets = chart.secure_secrets(folder, exercised.binary(), [pod.address for pod in world.pods])
         world.add_secrets(secrets)
         try:

@@ -91,6 +91,8 @@ def enum(*values: str) -> dict[str, Any]:
 
 
 TEXT, BOOL, ANY, LIST = {"type": "string"}, {"type": "boolean"}, {"type": "object"}, {"type": "array"}
+# The switch of a protection. The chart tells a forgotten one from one that is off.
+SWITCH = {"type": ["boolean", "null"]}
 TEXTS = {"type": "array", "items": TEXT}
 OBJECTS = {"type": "array", "items": ANY}
 TEXT_MAP = {"type": "object", "additionalProperties": TEXT}
@@ -203,16 +205,16 @@ def schema() -> dict[str, Any]:
         "tenantPerNamespace": obj({"enabled": BOOL, "prefix": {"type": "string", "pattern": r"^[A-Za-z0-9!_.'()-]*$"},
                                    "label": {"type": "string", "pattern": r"^[A-Za-z0-9_./-]*$"}}),
         "clusterChecks": obj({"enabled": BOOL}),
-        "authProxy": obj({"enabled": BOOL, "image": OTHER_IMAGE, "replicaCount": COUNT, "existingSecret": secret("key"),
+        "authProxy": obj({"enabled": SWITCH, "image": OTHER_IMAGE, "replicaCount": COUNT, "existingSecret": secret("key"),
                           "bodySizeMax": TEXT, "resources": RESOURCES}),
         "networkPolicy": obj({
-            "enabled": BOOL, "clients": OBJECTS, "metrics": OBJECTS, "storage": obj({"ports": PORTS, "to": OBJECTS}),
+            "enabled": SWITCH, "clients": OBJECTS, "metrics": OBJECTS, "storage": obj({"ports": PORTS, "to": OBJECTS}),
             "etcd": obj({"ports": PORTS, "to": OBJECTS}), "backup": obj({"ports": PORTS, "to": OBJECTS}), "dns": obj({"to": OBJECTS}), "extraEgress": OBJECTS}),
         "serviceMonitor": monitor, "podMonitor": monitor,
         "prometheusRule": obj({"enabled": BOOL, "labels": TEXT_MAP, "runbookUrl": TEXT}),
         "dashboards": obj({"enabled": BOOL, "labels": TEXT_MAP, "annotations": TEXT_MAP}),
         "tests": obj(client | {"enabled": BOOL, "thenPost": TEXT}),
-        "backup": obj({"enabled": BOOL, "schedule": TEXT, "to": {"type": "object", "additionalProperties": SCALAR}, "tenants": TEXTS, "resources": RESOURCES,
+        "backup": obj({"enabled": SWITCH, "schedule": TEXT, "to": {"type": "object", "additionalProperties": SCALAR}, "tenants": TEXTS, "resources": RESOURCES,
                        "keep": TEXT, "ageMax": TEXT, "activeDeadlineSeconds": {"type": "integer", "minimum": 1}, "podAnnotations": TEXT_MAP, "podLabels": TEXT_MAP,
                        "existingSecret": obj({"name": TEXT, "key": TEXT}), "extraVolumes": OBJECTS, "extraVolumeMounts": OBJECTS}),
         "canary": obj(client | {"enabled": BOOL, "interval": DURATION, "resources": RESOURCES}),

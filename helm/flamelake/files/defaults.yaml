@@ -1,5 +1,5 @@
 # Written from values.yaml by `make docs`.
-defaultsOf: 0.8.0-df9262d1
+defaultsOf: 0.8.0-e0309683
 nameOverride: ""
 fullnameOverride: ""
 architecture:
@@ -242,14 +242,14 @@ route:
   grpc: true
   exposeAll: false
 authProxy:
-  enabled: false
+  enabled:
   image: {repository: nginxinc/nginx-unprivileged, tag: 1.30-alpine}
   replicaCount: 2
   existingSecret: {name: "", key: .htpasswd}
   bodySizeMax: 64m
   resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {memory: 256Mi}}
 networkPolicy:
-  enabled: false
+  enabled:
   clients: []
   metrics: []
   storage: {ports: [], to: []}
@@ -330,7 +330,7 @@ tenantPerNamespace:
   prefix: ns-
   label: ""
 backup:
-  enabled: false
+  enabled:
   schedule: "0 3 * * *"
   keep: 7d
   activeDeadlineSeconds: 43200

@@ -3,8 +3,9 @@
 {{- $backend := include "flamelake.backend" . -}}
 {{- $etcd := include "flamelake.etcdEndpoints" . -}}
 {{- $given := dict -}}{{- include "flamelake.given" (dict "root" . "into" $given) -}}
+{{- /* An empty address means all interfaces, with IPv4 and IPv6. The admin port follows it. */ -}}
 {{- $config := dict
-  "server" (dict "http-listen-port" 4040 "grpc-listen-port" 9095 "admin-listen-port" 4041)
+  "server" (dict "http-listen-address" "" "http-listen-port" 4040 "grpc-listen-port" 9095 "admin-listen-port" 4041)
   "auth" (dict "multitenancy-enabled" .Values.flamelake.multitenancyEnabled)
   "log" (dict "level" .Values.flamelake.log.level "format" .Values.flamelake.log.format)
   "runtime-config" (dict "file" "/etc/flamelake/overrides/overrides.yaml") -}}
@@ -28,8 +29,6 @@
 {{- end -}}
 {{- end -}}
 {{- if .Values.tokens.existingSecret.name }}{{ $_ := set $config.auth "tokens-file" (printf "/etc/flamelake/tokens/%s" .Values.tokens.existingSecret.key) }}{{ end -}}
-{{- /* Without certificates for members, the network policy is what keeps others away from the internal port. `helm test` checks that it does. */ -}}
-{{- if and $etcd .Values.tokens.existingSecret.name .Values.networkPolicy.enabled (not (include "flamelake.requiresMemberCertificates" $config)) }}{{ $_ := merge $config (dict "rpc" (dict "allow-insecure" true)) }}{{ end -}}
 {{- if and .Values.backup.enabled .Values.backup.ageMax }}{{ $_ := set $config "compactor" (dict "backup-age-max" .Values.backup.ageMax) }}{{ end -}}
 {{- $storage := dict "backend" $backend -}}
 {{- with .Values.storage.prefix }}{{ $_ := set $storage "prefix" . }}{{ end -}}
@@ -71,7 +70,7 @@
 {{- if $etcd -}}
 {{- $own := .Values.externalEtcd -}}
 {{- $e := dict "endpoints" (splitList "," $etcd) "prefix" $own.prefix -}}
-{{- if .Values.etcd.enabled -}}
+{{- if include "flamelake.ownEtcdHasTls" . -}}
 {{- /* One certificate bears this name for all members, and is shown by clients too. */ -}}
 {{- $_ := merge $e (dict "tls-enabled" true "tls-server-name" (include "flamelake.ownEtcd" .)
   "tls-ca-path" "/etc/flamelake/etcd-tls/ca.crt" "tls-cert-path" "/etc/flamelake/etcd-tls/tls.crt" "tls-key-path" "/etc/flamelake/etcd-tls/tls.key") -}}

@@ -18,6 +18,7 @@ template calls this first, and only the first call finds something to do. */}}
 {{- with $ours.imagePullSecrets }}{{ $_ := set $values.global "imagePullSecrets" . }}{{ end -}}
 {{- range list "nameOverride" "fullnameOverride" }}{{ $name := . }}{{ with get $ours $name }}{{ $_ := set $values $name . }}{{ end }}{{ end -}}
 {{- range list "serviceAccount" "imagePullSecrets" "nameOverride" "fullnameOverride" }}{{ $_ := unset $ours . }}{{ end -}}
+{{- include "flamelake.settleSwitches" . -}}
 {{- end }}
 
 {{/* Adds the keys of `from` that `into` lacks. Objects of Kubernetes stay as they are, because users remove entries from them on purpose. */}}

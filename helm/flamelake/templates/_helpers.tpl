@@ -119,6 +119,30 @@ unless `own` has its own. */}}
 {{- if .Values.etcd.enabled }}{{ include "flamelake.fullname" . }}-ring-etcd{{ else if .Values.trial.etcd.enabled }}{{ include "flamelake.fullname" . }}-etcd{{ end -}}
 {{- end }}
 
+{{/* Not empty if the etcd in this release has mutual TLS. That of the trial gets a certificate from Helm when it is created, and one that runs in
+plain text stays so, because its clients cannot all switch at once. `helm template`, as Argo CD runs it, does not see the cluster and so could not
+keep a certificate. The answer is kept in the values, because each lookup is a request. */}}
+{{- define "flamelake.ownEtcdHasTls" -}}
+{{- $trial := .Values.trial.etcd -}}
+{{- if and $trial.enabled (not (hasKey $trial "hasTls")) -}}
+{{- $name := include "flamelake.ownEtcd" . -}}
+{{- $isNew := and (lookup "v1" "ConfigMap" .Release.Namespace "kube-root-ca.crt") (not (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) -}}
+{{- $_ := set $trial "hasTls" (not (empty (or $isNew (lookup "v1" "Secret" .Release.Namespace (print $name "-tls"))))) -}}
+{{- end -}}
+{{- if or .Values.etcd.enabled $trial.hasTls }}yes{{ end -}}
+{{- end }}
+
+{{/* The values that give a role an image tag of its own, with commas. */}}
+{{- define "flamelake.roleTags" -}}
+{{- $keys := list -}}
+{{- if .Values.architecture.microservices.enabled -}}
+{{- range $name, $own := .Values.flamelake.components -}}
+{{- if and $own.enabled (dig "image" "tag" "" $own) }}{{ $keys = append $keys (printf "flamelake.components.%s.image.tag" $name) }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- join "," $keys -}}
+{{- end }}
+
 {{/* The enabled workloads as YAML {name: values}, each laid over the common values of `flamelake`. */}}
 {{- define "flamelake.workloads" -}}
 {{- $common := omit .Values.flamelake "components" "structuredConfig" "tenantOverrides" "log" "multitenancyEnabled" -}}
@@ -231,8 +255,6 @@ unless `own` has its own. */}}
 {{- if and .Values.authProxy.enabled (not $isMulti) }}{{ fail "authProxy sets the tenant: it needs flamelake.multitenancyEnabled" }}{{ end -}}
 {{- if and .Values.authProxy.enabled .Values.tls.public.existingSecret }}{{ fail "authProxy speaks plain text to the pods: leave tls.public out" }}{{ end -}}
 {{- if and .Values.tls.public.existingSecret (eq (ne .Values.tls.public.clientAuth "none") (eq .Values.tls.public.keys.clientCa "")) }}{{ fail "tls.public.clientAuth (request or require) and tls.public.keys.clientCa belong together" }}{{ end -}}
-{{- $isClosed := or (dig "rpc" "allow-insecure" "" $config) (and (dig "server" "grpc-tls-client-auth" "" $config) (not .Values.tls.internal.optional)) -}}
-{{- if and $etcd .Values.tokens.existingSecret.name (not $isClosed) }}{{ fail "tokens in a cluster: the internal port would give every tenant's data without one, so set tls.internal.certManager.enabled or tls.internal.existingSecret, without tls.internal.optional, or close the port to others by networkPolicy.enabled" }}{{ end -}}
 {{- if and .Values.tests.enabled .Values.tokens.existingSecret.name (not .Values.tests.token.existingSecret.name) }}{{ fail "helm test needs a token: set tests.token.existingSecret.name, or tests.enabled=false" }}{{ end -}}
 {{- if and .Values.tests.enabled .Values.tls.public.existingSecret (eq .Values.tls.public.clientAuth "require") (not .Values.tests.clientCertificate.existingSecret.name) }}{{ fail "helm test needs a certificate: set tests.clientCertificate.existingSecret.name, or tests.enabled=false" }}{{ end -}}
 {{- if and .Values.canary.enabled .Values.tokens.existingSecret.name (not .Values.canary.token.existingSecret.name) }}{{ fail "the canary needs a token that may push and query: set canary.token.existingSecret.name" }}{{ end -}}
@@ -249,6 +271,7 @@ unless `own` has its own. */}}
 {{- range $_, $w := fromYaml (include "flamelake.workloads" .) -}}
 {{- include "flamelake.refuseSecrets" (dict "root" $ "place" "extraArgs" "path" "" "value" $w.extraArgs) -}}
 {{- end -}}
+{{- include "flamelake.checkEffects" . -}}
 {{- end }}
 
 {{/* Fails for a secret key of the server with a plain value. A variable holds no secret, and neither does the address of an Alertmanager or a

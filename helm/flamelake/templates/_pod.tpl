@@ -83,6 +83,9 @@ spec:
         {{- if and (has $w.target (list "all" "ingester" "write")) (not (include "flamelake.shutdownTimeout" $root)) }}
         - --ingester.shutdown-timeout={{ div (sub (int $w.terminationGracePeriodSeconds) (int $w.preStopSleepSeconds)) 2 }}s
         {{- end }}
+        {{- if include "flamelake.awaitsUpgradeFrom08" . }}
+        - --rpc.allow-insecure=true
+        {{- end }}
         {{- range (include "flamelake.flags" (dict "prefix" "" "values" $w.extraArgs) | fromJson).flags }}
         - {{ quote . }}
         {{- end }}
@@ -173,6 +176,17 @@ spec:
     {{- with $w.extraVolumes }}{{ toYaml . | nindent 4 }}{{ end }}
 {{- end }}
 
+{{/* An upgrade by roles restarts the pods that still run 0.8.0 with this chart. With tokens and without certificates, they start only with
+rpc.allow-insecure, which later releases ignore. Not empty for such a workload, while another one has an image tag of its own.
+Called with {root, w}. Remove in 0.10.0. */}}
+{{- define "flamelake.awaitsUpgradeFrom08" -}}
+{{- $values := .root.Values -}}
+{{- if and $values.tokens.existingSecret.name $values.networkPolicy.enabled (eq .w.image.tag $values.flamelake.image.tag) -}}
+{{- $config := fromYaml (include "flamelake.config" .root) -}}
+{{- if and (include "flamelake.roleTags" .root) (not (include "flamelake.requiresMemberCertificates" $config)) }}yes{{ end -}}
+{{- end -}}
+{{- end }}
+
 {{/* The volume with the bucket's secret, or nothing where the pods' identity serves. */}}
 {{- define "flamelake.storageSecret" -}}
 {{- $backend := include "flamelake.backend" . -}}
@@ -193,6 +207,7 @@ spec:
 {{/* The Secret with the certificate that is shown to etcd. */}}
 {{- define "flamelake.etcdTls" -}}
 {{- if .Values.etcd.enabled }}{{ default (printf "%s-tls" (include "flamelake.ownEtcd" .)) .Values.etcd.tls.existingSecret -}}
+{{- else if include "flamelake.ownEtcdHasTls" . }}{{ include "flamelake.ownEtcd" . }}-tls
 {{- else if and (include "flamelake.etcdEndpoints" .) (not .Values.trial.etcd.enabled) }}{{ .Values.externalEtcd.tls.existingSecret }}{{ end -}}
 {{- end }}
 

@@ -1,16 +1,37 @@
-{{/* The values of tls.PORT as JSON, with the Secret that cert-manager creates in place of an existing one. Called with {root, port}. */}}
+{{/* The values of tls.PORT as JSON, with the Secret that cert-manager creates as existingSecret. Called with {root, port}. */}}
 {{- define "flamelake.tlsOf" -}}
 {{- $own := deepCopy (get .root.Values.tls .port) -}}
-{{- if and (dig "certManager" "enabled" false $own) (not $own.existingSecret) -}}
+{{- if dig "certManager" "enabled" false $own -}}
 {{- $name := printf "%s-internal" (include "flamelake.fullname" .root) -}}
 {{- $_ := mergeOverwrite $own (dict "existingSecret" (print $name "-tls") "serverName" (default $name $own.serverName) "keys" (dict "cert" "tls.crt" "key" "tls.key" "ca" "ca.crt")) -}}
 {{- end -}}
 {{- toJson $own -}}
 {{- end }}
 
-{{/* Whether the internal port refuses clients without a certificate: a word, or nothing. Called with the server's configuration. */}}
+{{/* Whether the internal port requires a certificate of the user's CA: a word, or nothing. Called with the server's configuration. */}}
 {{- define "flamelake.requiresMemberCertificates" -}}
 {{- if and (eq (dig "server" "grpc-tls-client-auth" "" . | toString | lower) "require") (ne (dig "rpc" "tls-optional" "" . | toString) "true") }}yes{{ end -}}
+{{- end }}
+
+{{/* A Secret with a certificate for both servers and clients, which is kept over upgrades. The key of its CA is thrown away.
+Called with {root, commonName, secret, dnsNames}. */}}
+{{- define "flamelake.generatedCertificate" -}}
+{{- $data := (lookup "v1" "Secret" .root.Release.Namespace .secret).data }}
+{{- if not $data }}
+{{- $days := 3650 }}
+{{- $ca := genCA (print .commonName "-ca") $days }}
+{{- $own := genSignedCert .commonName list .dnsNames $days $ca }}
+{{- $data = dict "ca.crt" (b64enc $ca.Cert) "tls.crt" (b64enc $own.Cert) "tls.key" (b64enc $own.Key) }}
+{{- end }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ .secret }}
+  namespace: {{ .root.Release.Namespace }}
+  labels: {{- include "flamelake.labels" .root | nindent 4 }}
+type: kubernetes.io/tls
+data: {{- toYaml $data | nindent 2 }}
 {{- end }}
 
 {{/* A certificate from cert-manager for both servers and clients. Without issuerRef, it gets a CA of its own.

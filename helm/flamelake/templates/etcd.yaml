@@ -1,12 +1,15 @@
-{{/* Where the members of a cluster meet: `etcd` with certificates and a node for each member, `trial.etcd` without either. Go listens on both
+{{/* Where the members of a cluster meet: `etcd` with a node for each member, or `trial.etcd`. Go listens on both
 families of addresses for 0.0.0.0. */}}
 {{- include "flamelake.adopt" . }}
 {{- $root := . }}
 {{- $name := include "flamelake.ownEtcd" . }}
 {{- if $name }}
-{{- $isTls := .Values.etcd.enabled }}
-{{- $own := ternary .Values.etcd .Values.trial.etcd $isTls }}
-{{- $component := ternary "ring-etcd" "etcd" $isTls }}
+{{- $isTrial := not .Values.etcd.enabled }}
+{{- $isTls := not (empty (include "flamelake.ownEtcdHasTls" .)) }}
+{{- $own := ternary .Values.trial.etcd .Values.etcd $isTrial }}
+{{- $component := ternary "etcd" "ring-etcd" $isTrial }}
+{{- /* etcd stores the URLs of its peers, and the volumes of an earlier trial may hold those without TLS. */}}
+{{- $dataDir := ternary "/data/etcd-tls" "/data/etcd" (and $isTrial $isTls) }}
 {{- $scheme := ternary "https" "http" $isTls }}
 {{- /* A single member that has lost its volume simply starts a new cluster. */}}
 {{- $hasPeers := gt (int $own.replicaCount) 1 }}
@@ -43,7 +46,7 @@ spec:
       enableServiceLinks: false
       {{- include "flamelake.placement" (dict "root" . "own" $own) | nindent 6 }}
       securityContext: {{- toYaml .Values.flamelake.podSecurityContext | nindent 8 }}
-      {{- if $isTls }}
+      {{- if not $isTrial }}
       # A node that is lost takes one member with it, never two.
       affinity:
         podAntiAffinity:
@@ -81,7 +84,7 @@ spec:
           command: [{{ if $hasPeers }}/shell/busybox, sh, /start/etcd-start.sh, {{ end }}etcd]
           args:
             - --name=$(POD_NAME)
-            - --data-dir=/data/etcd
+            - --data-dir={{ $dataDir }}
             - --listen-client-urls={{ $scheme }}://0.0.0.0:2379
             - --advertise-client-urls={{ $scheme }}://$(POD_NAME).{{ $name }}:2379
             - --listen-peer-urls={{ $scheme }}://0.0.0.0:2380
@@ -106,7 +109,7 @@ spec:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             {{- if $hasPeers }}
             - {name: BUSYBOX, value: /shell/busybox}
-            - {name: DATA_DIR, value: /data/etcd}
+            - {name: DATA_DIR, value: {{ $dataDir }}}
             - {name: PEER_URL, value: "{{ $scheme }}://$(POD_NAME).{{ $name }}:2380"}
             - {name: CLIENT_URLS, value: {{ join " " $clientUrls | quote }}}
             {{- end }}
@@ -190,9 +193,13 @@ spec:
       {{- include "flamelake.selector" . | nindent 6 }}
       app.kubernetes.io/component: {{ $component }}
 {{- end }}
-{{- if and $isTls .Values.etcd.tls.certManager.enabled (not .Values.etcd.tls.existingSecret) }}
+{{- /* A certificate from Helm is never renewed, so it has the names of as many members as the trial can have. */}}
 {{- $dnsNames := list $name }}
-{{- range $i := until (int $own.replicaCount) }}{{ $dnsNames = append $dnsNames (printf "%s-%d.%s" $name $i $name) }}{{ end }}
-{{- include "flamelake.certificate" (dict "root" . "name" $name "commonName" $name "secret" (include "flamelake.etcdTls" .) "dnsNames" $dnsNames "issuerRef" $own.tls.certManager.issuerRef) }}
+{{- range $i := until (ternary 5 (int $own.replicaCount) $isTrial) }}{{ $dnsNames = append $dnsNames (printf "%s-%d.%s" $name $i $name) }}{{ end }}
+{{- $secret := include "flamelake.etcdTls" . }}
+{{- if and $isTrial $isTls }}
+{{- include "flamelake.generatedCertificate" (dict "root" . "commonName" $name "secret" $secret "dnsNames" $dnsNames) }}
+{{- else if and $isTls $own.tls.certManager.enabled }}
+{{- include "flamelake.certificate" (dict "root" . "name" $name "commonName" $name "secret" $secret "dnsNames" $dnsNames "issuerRef" $own.tls.certManager.issuerRef) }}
 {{- end }}
 {{- end }}

@@ -80,7 +80,8 @@ spec:
     {{- include "flamelake.selector" $root | nindent 4 }}
     app.kubernetes.io/component: {{ $name }}
   ports:
-    - {name: grpc-internal, port: 9095, targetPort: grpc-internal}
+    # Members bring their own TLS. Without appProtocol, Istio would conclude from the name that this is cleartext HTTP/2.
+    - {name: grpc-internal, port: 9095, targetPort: grpc-internal, appProtocol: tcp}
     - {name: admin, port: 4041, targetPort: admin}
 {{- end }}
 {{- $adminPort := printf "{name: admin, port: 4041, targetPort: admin, appProtocol: %s}" (include "flamelake.scheme" (dict "root" $root "port" "admin") | lower) }}
@@ -111,7 +112,7 @@ spec:
     - {{ $adminPort }}
     {{- end }}
 ---
-# Callers of this port can stop ingesters. It is therefore reachable only inside the cluster, whatever type the other service has.
+# This port is for operators and Prometheus. It is therefore reachable only inside the cluster, whatever type the other service has.
 apiVersion: v1
 kind: Service
 metadata:

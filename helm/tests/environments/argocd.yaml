@@ -10,7 +10,6 @@ storage:
   backend: s3
   s3: {bucketName: flamelake-profiles, region: eu-central-1}
 etcd: {enabled: true, tls: {certManager: {enabled: true}}}
-tls: {internal: {certManager: {enabled: true}}}
 flamelake: {components: {ingester: {replicaCount: 1}}}
 tests: {enabled: false}
 canary: {enabled: true}

@@ -9,6 +9,5 @@ etcd:
   tls: {certManager: {enabled: true}}
   # EKS has no default StorageClass. gp2 requires the add-on aws-ebs-csi-driver. In Auto Mode, create a class and name it here.
   persistence: {storageClassName: gp2}
-tls: {internal: {certManager: {enabled: true}}}
 # EKS ignores the policy unless the add-on vpc-cni has enableNetworkPolicy.
 networkPolicy: {enabled: true}

@@ -6,7 +6,6 @@ storage:
   backend: gcs
   gcs: {bucketName: flamelake-profiles}
 etcd: {enabled: true, tls: {certManager: {enabled: true}}}
-tls: {internal: {certManager: {enabled: true}}}
 # GKE ignores the policy unless the cluster has Dataplane V2 or network policy enforcement.
 networkPolicy: {enabled: true}
 # GKE's gateway rejects a route with timeouts, and `helm template` cannot see that the cluster is GKE.

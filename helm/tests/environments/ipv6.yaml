@@ -4,8 +4,4 @@ storage:
   backend: s3
   s3: {bucketName: flamelake-profiles, region: eu-central-1}
 externalEtcd: {endpoints: ["[fd00:10::1]:2379", "[fd00:10::2]:2379", "[fd00:10::3]:2379"]}
-flamelake:
-  structuredConfig:
-    server: {http-listen-address: "::", grpc-listen-address: "::", admin-listen-address: "::"}
-tls: {internal: {certManager: {enabled: true}}}
 networkPolicy: {enabled: true}

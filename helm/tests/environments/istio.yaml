@@ -1,5 +1,5 @@
 # Istio with mutual TLS in mode STRICT. The mesh protects the public port. Members call each other by pod address, which the mesh does not know.
-# Their port therefore has its own certificate. The admin port is outside of the mesh too, so only the network policy protects it.
+# Their port therefore bypasses the mesh, and has its own mutual TLS. The admin port bypasses it too. There, other pods get only probes and metrics.
 architecture: {microservices: {enabled: true}}
 storage:
   backend: s3
@@ -12,6 +12,5 @@ flamelake:
   podAnnotations:
     traffic.sidecar.istio.io/excludeInboundPorts: "4041,9095"
     traffic.sidecar.istio.io/excludeOutboundPorts: "2379,9095"
-tls: {internal: {certManager: {enabled: true}}}
 networkPolicy: {enabled: true}
 tests: {thenPost: "http://127.0.0.1:15020/quitquitquit"}
