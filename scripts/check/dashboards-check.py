@@ -48,13 +48,12 @@ def exemplars(url: str) -> str | None:
 
 
 def main() -> None:
-    with (tempfile.TemporaryDirectory() as certificates, exercised.server(*FLAGS, *exercised.tls_flags(certificates)) as url,
-          tempfile.TemporaryDirectory() as scratch):
+    with exercised.server(*FLAGS) as url, exercised.server_with_certificate() as secured, tempfile.TemporaryDirectory() as scratch:
         port = exercised.free_port()
         prometheus = f"http://127.0.0.1:{port}"
         config = pathlib.Path(scratch, "prometheus.yml")
         config.write_text(json.dumps({"global": {"scrape_interval": "1s"}, "scrape_configs": [
-            {"job_name": "flamelake", "static_configs": [{"targets": [url.removeprefix("http://")]}]}]}))
+            {"job_name": "flamelake", "static_configs": [{"targets": [each.removeprefix("http://") for each in (url, secured)]}]}]}))
         process = subprocess.Popen(["prometheus", f"--config.file={config}", f"--storage.tsdb.path={scratch}/data",
                                     f"--web.listen-address=127.0.0.1:{port}", "--log.level=error", "--enable-feature=exemplar-storage"])
         try:

@@ -146,11 +146,12 @@ def with_server(script: str, is_empty: bool = False) -> str:
     """Prepends the setup that most pages assume: a server with some profiles, and a program `shop` that serves pprof on port 6060. A second, busy
     Flamelake server plays the part of `shop`. A page that shows outputs starts with an empty server, as its reader does."""
     push = f"flamelake push --now --label service_name=shop {exercised.PROFILE}"
-    return ("flamelake --storage.filesystem.dir=data --log.level=error >server.log 2>&1 &\n" + READY.format(port=4040) +
+    hosts = f"--server.allowed-hosts={','.join(HOSTS)}"
+    return (f"flamelake {hosts} --storage.filesystem.dir=data --log.level=error >server.log 2>&1 &\n" + READY.format(port=4040) +
             ("" if is_empty else f"{push} --label version=1 >/dev/null\n{push} --label version=2 >/dev/null\n") +
             "mkdir build && cp $(command -v bash) build/shop\n"
             "printf 'main;a 1\\nmain;b 2\\n' > stacks.folded\n"
-            "flamelake --storage.filesystem.dir=shop-data --server.http-listen-port=6060 --server.grpc-listen-port=0 --auth.open-admin=true --log.level=error >shop.log 2>&1 &\n"
+            f"flamelake {hosts} --storage.filesystem.dir=shop-data --server.http-listen-port=6060 --server.grpc-listen-port=0 --auth.open-admin=true --log.level=error >shop.log 2>&1 &\n"
             + READY.format(port=6060) +
             f"(while {push} --url http://127.0.0.1:6060; do :; done) >/dev/null 2>&1 &\n" + script)
 

@@ -98,7 +98,7 @@ def main_job(binary: pathlib.Path, flags: list[str], folder: pathlib.Path) -> No
     profile.write_bytes(exercised.PROFILE.read_bytes())
     log = folder / "log"
     with log.open("wb") as file:
-        server = subprocess.Popen([binary, *flags, "--server.http-listen-address=127.0.0.1", f"--server.http-listen-port={url.rsplit(':', 1)[1]}",
+        server = subprocess.Popen([binary, *flags, f"--server.http-listen-port={url.rsplit(':', 1)[1]}",
                                    f"--storage.filesystem.dir={folder}/data"], cwd=folder, env={"HOME": str(folder)}, stdout=file, stderr=file)
     try:
         ready(url, server)

@@ -106,7 +106,7 @@ def write_routes() -> None:
 
 
 def start_one_process() -> contextlib.AbstractContextManager[None]:
-    pathlib.Path("flamelake.yaml").write_text(read_block("One process", "yaml,receivers") + "log: {level: error}\n")
+    pathlib.Path("flamelake.yaml").write_text(read_block("One process", "yaml,receivers") + "log: {level: error}\nserver: {allowed-hosts: [flamelake]}\n")
     return start("bash", "-ec", read_block("One process"))
 
 

@@ -52,13 +52,6 @@ def certificate(folder: str | pathlib.Path, name: str = "own", days: int = 2) ->
     return found
 
 
-def tls_flags(folder: str) -> list[str]:
-    """A certificate on the internal port, which nobody calls: its metrics are there."""
-    own, key = certificate(folder)
-    return [f"--server.grpc-listen-port={free_port()}", "--server.grpc-listen-address=127.0.0.1", f"--server.grpc-tls-cert-path={own}",
-            f"--server.grpc-tls-key-path={key}"]
-
-
 def rules_flags(port: int) -> list[str]:
     """Recording rules, whose samples nobody takes: the server itself answers 404."""
     return ["--tenant-settings.recording-rules.enabled=true", f"--recording-rules.remote-write-url=http://127.0.0.1:{port}/nobody",
@@ -122,6 +115,16 @@ def server(*flags: str, data: str | None = None, before: Sequence[str] = (), pro
             process.wait(PATIENCE_SECONDS)
 
 
+@contextlib.contextmanager
+def server_with_certificate() -> Iterator[str]:
+    """A server that has the metrics of certificates; yields its URL. The certificate is on the admin port, which nobody calls."""
+    with tempfile.TemporaryDirectory() as folder:
+        own, key = certificate(folder)
+        with server("--server.admin-listen-address=127.0.0.1", f"--server.admin-listen-port={free_port()}",
+                    f"--server.admin-tls-cert-path={own}", f"--server.admin-tls-key-path={key}") as url:
+            yield url
+
+
 def exercise(url: str, rounds: int = 3) -> None:
     """Pushes, flushes, asks, and is refused."""
     def run(*args: str) -> subprocess.CompletedProcess[str]:
@@ -150,16 +153,26 @@ def exercised_scrape() -> str:
              "--testing.storage-faults=get tenants/ fail every:7"]
     late = ("flamelake_compactor_merges_total", "flamelake_object_storage_retries_total", "flamelake_rules_samples_total",
             "flamelake_backup_tenant_last_failure_timestamp_seconds")
-    with tempfile.TemporaryDirectory() as folder, server(*flags, *tls_flags(folder), data=f"{folder}/data") as url:
+    with tempfile.TemporaryDirectory() as folder, server(*flags, data=f"{folder}/data") as url:
         exercise(url)
         places = [f"--storage.filesystem.dir={folder}/data", f"--backup.filesystem.dir={folder}/backup"]
         subprocess.run([binary(), "admin", "backup", *places], check=True, stdout=subprocess.DEVNULL)
         for _ in attempts():
             text = scrape(url)
             if all(name + "{" in text for name in late):
-                return text
+                return add_certificate_metrics(text)
             ask(url + f"/pyroscope/label-names?from=now-{2 + int(time.time()) % 50}h&until=now")
         sys.exit(f"the server does not export {[name for name in late if name + '{' not in text]}")
+
+
+def add_certificate_metrics(text: str) -> str:
+    """Adds to a scrape the metrics that only a server with a certificate has."""
+    def name_of(line: str) -> str:
+        return re.split(r"[ {]", re.sub(r"^# \w+ ", "", line))[0]
+
+    known = set(map(name_of, text.splitlines()))
+    with server_with_certificate() as url:
+        return text + "".join(line for line in scrape(url).splitlines(keepends=True) if name_of(line) not in known)
 
 
 def canary_scrape() -> str:

@@ -42,8 +42,9 @@ const test = base.extend({
       const { token = '', line } = storedPassword
         ? generateToken('anonymous', 'push,query,write-settings,delete,admin')
         : {};
+      const flags = [`--server.allowed-hosts=${NAME}`];
       const { url, stop } = await startServer(
-        token ? { files: { tokens: `${line}\n` }, flags: ['--auth.tokens-file=tokens'] } : {},
+        token ? { files: { tokens: `${line}\n` }, flags: [...flags, '--auth.tokens-file=tokens'] } : { flags },
       );
       const profile = pprof({
         types: [
