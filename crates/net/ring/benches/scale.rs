@@ -33,6 +33,7 @@ fn member(number: usize, others: &[ClusterMemberRecord]) -> ClusterMemberRecord 
         storage_format: None,
         reads_format: None,
         storage: None,
+        cluster_id: None,
         announcement: Default::default(),
         registered_at_ms: 1_800_000_000_000,
         read_only_since_ms: None,

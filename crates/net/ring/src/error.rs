@@ -52,6 +52,18 @@ pub enum RingError {
         /// The id that both processes use.
         id: MemberId,
     },
+    /// The etcd prefix belongs to a cluster with another storage.
+    #[error(
+        "cannot join the cluster, because its member {member} uses {storage}, and this process uses {own_storage}. If these are two clusters, give this one its own ring.etcd.prefix. Otherwise correct its storage.* settings"
+    )]
+    OtherCluster {
+        /// A member of the other cluster.
+        member: MemberId,
+        /// The storage of that member.
+        storage: String,
+        /// The storage of this process.
+        own_storage: String,
+    },
     /// There is no member with that id.
     #[error("ring: {0}")]
     NotFound(String),
@@ -74,7 +86,7 @@ impl HasErrorCode for RingError {
             Self::Store(MemberStoreError::Denied { .. }) => ErrorCode::PermissionDenied,
             Self::Store(MemberStoreError::Config(_)) | Self::Config(_) => ErrorCode::InvalidArgument,
             Self::Store(_) => ErrorCode::Unavailable,
-            Self::Superseded { .. } | Self::Refused(_) => ErrorCode::FailedPrecondition,
+            Self::Superseded { .. } | Self::OtherCluster { .. } | Self::Refused(_) => ErrorCode::FailedPrecondition,
             Self::NotFound(_) => ErrorCode::NotFound,
             Self::Contended => ErrorCode::Aborted,
         }

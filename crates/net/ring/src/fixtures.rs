@@ -21,6 +21,7 @@ pub(crate) fn member(name: &str, roles: &[ClusterRole]) -> ClusterMemberRecord {
         storage_format: None,
         reads_format: None,
         storage: None,
+        cluster_id: None,
         announcement: Default::default(),
         registered_at_ms: 0,
         read_only_since_ms: None,

@@ -18,6 +18,7 @@
 
 mod spread;
 mod member;
+mod storage;
 mod key;
 mod tokens;
 mod token_ring;
@@ -52,6 +53,7 @@ pub use page::{build_ring_report, ring_admin_routes};
 pub use ring::{ForgetMemberOutcome, MemberRemovalOutcome, Ring, RingDeps, RingHandle};
 pub use snapshot::{MemberStatus, PositionAmongCompactors, RingSnapshot};
 pub use spread::IngesterShardingRule;
+pub use storage::ClusterStorage;
 pub use store::{
     LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreKeyChange, MemberStoreSnapshot,
     MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition, ValueWithRevision,

@@ -167,6 +167,9 @@ pub struct ClusterMemberRecord {
     /// The name of the member's bucket or folder, such as `s3://profiles`. `None` for releases before 0.5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<String>,
+    /// The id that is stored in that bucket or folder. `None` for members of release 0.8.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<Ulid>,
     /// The values that the member has published to the other members since it started, such as the newest catalog format that it has seen.
     #[serde(flatten)]
     pub announcement: PublishedMemberState,

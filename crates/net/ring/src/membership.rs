@@ -17,6 +17,7 @@ use crate::member::{
     PublishedMemberState,
 };
 use crate::shared::{Shared, is_registered};
+use crate::storage::ClusterStorage;
 use crate::store::{LeaseId, MemberStore, MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition};
 use crate::tokens::choose_ring_tokens;
 use crate::view::View;
@@ -56,8 +57,6 @@ pub struct MemberIdentity {
     pub storage_format: Option<u32>,
     /// The highest format version of catalogs and blocks that this release can read. See [`ClusterMemberRecord::reads_format`].
     pub reads_format: Option<u32>,
-    /// The name of this process's bucket or folder. A restore reads it to see whether its destination is in use.
-    pub storage: Option<String>,
 }
 
 /// This process's registration in the cluster. A background task renews its lease until [`leave`](Self::leave),
@@ -80,6 +79,7 @@ impl LocalMemberRegistration {
     ) -> Result<Self, RingError> {
         let own = Registration {
             instance,
+            storage: shared.storage().cloned(),
             state,
             announcement: PublishedMemberState::default(),
             read_only_since_ms: None,
@@ -176,6 +176,7 @@ struct Registrar {
 #[derive(Debug)]
 struct Registration {
     instance: MemberIdentity,
+    storage: Option<ClusterStorage>,
     state: MemberLifecycleState,
     announcement: PublishedMemberState,
     read_only_since_ms: Option<i64>,
@@ -199,7 +200,6 @@ impl Registration {
             opens_marks,
             storage_format,
             reads_format,
-            storage,
         } = self.instance.clone();
         let tokens = self.tokens.clone();
         let state = self.state;
@@ -216,7 +216,8 @@ impl Registration {
             opens_marks,
             storage_format,
             reads_format,
-            storage,
+            storage: self.storage.as_ref().map(|storage| storage.name.clone()),
+            cluster_id: self.storage.as_ref().map(|storage| storage.cluster_id),
             announcement: self.announcement.clone(),
             registered_at_ms,
             read_only_since_ms,
@@ -260,6 +261,10 @@ impl Registrar {
     async fn register(&self, own: &mut Registration, fresh: bool) -> Result<(), RingError> {
         for round in 0..ROUNDS_MAX {
             let view = self.view().await?;
+            // The transaction fails if the member list has changed since. So of two clusters that start together, only one gets in.
+            if let (true, Some(storage)) = (fresh, &own.storage) {
+                storage.check_no_other_cluster(&view)?;
+            }
             let id = own.id().clone();
             let before = view.members.get(&id).map(|stored| Arc::clone(&stored.value));
             if !fresh && before.as_ref().is_some_and(|member| member.incarnation != own.instance.incarnation) {

@@ -18,6 +18,7 @@ use crate::metrics::Metrics;
 use crate::reader::Reader;
 use crate::shared::Shared;
 use crate::snapshot::RingSnapshot;
+use crate::storage::ClusterStorage;
 use crate::store::{MemberStore, MemberStoreTransaction, MemberStoreWrite};
 use crate::view::View;
 
@@ -69,6 +70,16 @@ impl Ring {
     /// Returns a handle through which other components read the member list.
     pub fn handle(&self) -> RingHandle {
         self.handle.clone()
+    }
+
+    /// Makes this the ring of the cluster that uses `storage`. Call it once, before this process joins or touches any stored data.
+    ///
+    /// # Errors
+    /// Fails if the ring belongs to another cluster.
+    pub fn bind_to_storage(&self, storage: ClusterStorage) -> Result<(), RingError> {
+        storage.check_no_other_cluster(&self.handle.shared.view())?;
+        self.handle.shared.set_storage(storage);
+        Ok(())
     }
 
     /// Registers this process. It takes over an older registration with the same id, including its tokens (positions on the hash ring).

@@ -2,7 +2,7 @@
 //! keeps this process registered.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -18,6 +18,7 @@ use crate::member::{ClusterMemberRecord, MemberId};
 use crate::metrics::Metrics;
 use crate::presence::LivenessTracker;
 use crate::snapshot::{MemberStatus, RingSnapshot};
+use crate::storage::ClusterStorage;
 use crate::view::{View, find_anomaly};
 
 #[derive(Debug)]
@@ -25,6 +26,8 @@ pub(crate) struct Shared {
     pub(crate) config: RingConfig,
     pub(crate) clock: SharedClock,
     pub(crate) metrics: Metrics,
+    /// Once this is set, the members of other clusters are left out of the member list.
+    storage: OnceLock<ClusterStorage>,
     snapshot: ArcSwap<RingSnapshot>,
     /// Notified after each change of `snapshot`. A `watch` channel would wake its waiters in a random order, which a simulation cannot
     /// repeat.
@@ -81,6 +84,7 @@ impl Shared {
             config,
             clock,
             metrics,
+            storage: OnceLock::new(),
             snapshot: ArcSwap::from_pointee(RingSnapshot::default()),
             changed: Notify::new(),
             state: Mutex::default(),
@@ -92,6 +96,17 @@ impl Shared {
 
     pub(crate) fn snapshot(&self) -> Arc<RingSnapshot> {
         self.snapshot.load_full()
+    }
+
+    pub(crate) fn storage(&self) -> Option<&ClusterStorage> {
+        self.storage.get()
+    }
+
+    /// Leaves the members of other clusters out of the member list from now on.
+    pub(crate) fn set_storage(&self, storage: ClusterStorage) {
+        let mut state = self.state.lock();
+        self.storage.get_or_init(|| storage).retain_own_members(&mut state.view);
+        self.accept(&mut state, &self.snapshot(), self.clock.monotonic());
     }
 
     pub(crate) fn now(&self) -> MonotonicAndWallTime {
@@ -132,10 +147,13 @@ impl Shared {
 
     /// Makes `view` the member list that lookups use, and returns `None`. If `view` looks like data loss in the member store, the old list
     /// stays in use instead. The result is then the time to wait before calling [`retry_held_view`](Self::retry_held_view).
-    pub(crate) fn publish(&self, view: View) -> Option<Duration> {
+    pub(crate) fn publish(&self, mut view: View) -> Option<Duration> {
         let now = self.clock.monotonic();
         self.record_contact();
         let mut state = self.state.lock();
+        if let Some(storage) = self.storage() {
+            storage.retain_own_members(&mut view);
+        }
         let own = state.own.clone();
         // Wake the heartbeat, so that it repairs this process's keys at once.
         if own.is_some_and(|(id, incarnation)| !is_registered(&view, &id, incarnation)) {

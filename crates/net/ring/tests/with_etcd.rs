@@ -47,7 +47,6 @@ async fn join(ring: &Ring, id: &str) -> LocalMemberRegistration {
         opens_marks: false,
         storage_format: None,
         reads_format: None,
-        storage: None,
     };
     within("join", ring.join(instance, MemberLifecycleState::Active)).await.expect("join")
 }

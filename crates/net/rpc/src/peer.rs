@@ -46,9 +46,9 @@ flamelake_config::section! {
         "rpc.append-timeout" => pub append_timeout: Duration = Duration::from_secs(30),
         /// Timeout of a query to an ingester or a store-gateway.
         "rpc.query-timeout" => pub query_timeout: Duration = Duration::from_secs(60),
-        /// If true, a cluster with `auth.tokens-file` starts although its internal port does not require client certificates
-        /// (`server.grpc-tls-client-auth: require`). That port gives access to all tenants without a token, so set this only if no other
-        /// client can reach it.
+        /// Not needed, because the members of a cluster always authenticate each other. It is accepted so that a cluster can be upgraded
+        /// from release 0.8.0, which needs it, with one configuration.
+        // Remove in 0.10.0: only members of 0.8.0 read this key.
         "rpc.allow-insecure" => pub allow_insecure: bool = false,
         nested {
             /// The TLS settings for calls between the processes of a cluster.

@@ -25,7 +25,7 @@ use tracing::{debug, warn};
 use self::client::{Client, Port};
 use crate::bounded_body::BodyBudget;
 use crate::connection_limit::ConnectionLimit;
-use crate::tls::ListenerTlsAcceptor;
+use crate::tls::{ListenerTlsAcceptor, Revocations};
 use crate::{CallerAddress, ServerConfig, ServerMetrics};
 
 /// The pause after a failed accept, which usually means that the process is out of file descriptors.
@@ -37,6 +37,8 @@ const BACKLOG: u32 = 65_535;
 
 /// The wildcard addresses of IPv6 and IPv4.
 const ALL_INTERFACES: [IpAddr; 2] = [IpAddr::V6(Ipv6Addr::UNSPECIFIED), IpAddr::V4(Ipv4Addr::UNSPECIFIED)];
+/// IPv4 comes first, because every machine has it. Some clients resolve `localhost` only to the address of IPv6.
+const LOOPBACK: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
 
 /// A listening port.
 #[derive(Debug)]
@@ -83,7 +85,8 @@ impl Server {
         Self::from_listener(listener, config, metrics).map_err(error)
     }
 
-    /// Listens on `port` of `host`. An empty host means all interfaces, with both IPv6 and IPv4.
+    /// Listens on `port` of `host`. An empty host or `::` means all interfaces, and `localhost` the loopback interface, each with
+    /// both IPv6 and IPv4.
     pub async fn bind_host(
         host: &str,
         port: u16,
@@ -92,7 +95,8 @@ impl Server {
     ) -> Result<Self, ServerError> {
         let host = host.trim_start_matches('[').trim_end_matches(']');
         match host {
-            "" => Self::bind_both(ALL_INTERFACES, port, config, metrics),
+            "" | "::" => Self::bind_both(ALL_INTERFACES, port, config, metrics),
+            "localhost" => Self::bind_both(LOOPBACK, port, config, metrics),
             host if host.contains(':') => Self::bind(&format!("[{host}]:{port}"), config, metrics).await,
             host => Self::bind(&format!("{host}:{port}"), config, metrics).await,
         }
@@ -155,20 +159,31 @@ impl Server {
 
     async fn accept_until(self, app: Router, shutdown: CancellationToken) {
         let limit = ConnectionLimit::new(&self.config, &self.metrics);
-        let port = Arc::new(Port {
-            routes: app,
-            config: self.config.clone(),
-            bodies: Arc::clone(&self.bodies),
-            tls: self.tls.clone(),
-            metrics: self.metrics.clone(),
-            shutdown: shutdown.clone(),
-        });
         let mut connections = JoinSet::new();
+        let new_port = || {
+            Arc::new(Port {
+                routes: app.clone(),
+                config: self.config.clone(),
+                bodies: Arc::clone(&self.bodies),
+                tls: self.tls.clone(),
+                metrics: self.metrics.clone(),
+                shutdown: shutdown.child_token(),
+            })
+        };
+        let mut revocations = self.tls.as_ref().map_or_else(Revocations::none, |tls| tls.revocations());
         let accept_all = async {
+            let mut port = new_port();
             loop {
-                let (socket, address) = self.next_connection().await;
+                let (socket, address) = tokio::select! {
+                    accepted = self.next_connection() => accepted,
+                    () = revocations.next() => {
+                        // The open connections end after their running requests, so that their clients must authenticate again.
+                        std::mem::replace(&mut port, new_port()).shutdown.cancel();
+                        continue;
+                    }
+                };
                 let slot = limit.acquire(connection::idle_bytes(&port)).await;
-                let client = Client::new(Arc::clone(&port), CallerAddress::new(address), slot);
+                let client = Client::new(Arc::clone(&port), CallerAddress::new(address), &socket, slot);
                 while connections.try_join_next().is_some() {}
                 connections.spawn(connection::serve(Arc::new(client), socket));
             }

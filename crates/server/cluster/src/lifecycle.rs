@@ -200,7 +200,6 @@ mod tests {
             opens_marks: false,
             storage_format: None,
             reads_format: None,
-            storage: None,
         };
         let remote = Arc::new(GrpcMemberConnector::new(PeerChannels::new(PeerConfig::default())));
         Arc::new(Cluster::new(config, instance, ClusterDeps { ring, remote, clock }))

@@ -386,7 +386,6 @@ mod tests {
             opens_marks: false,
             storage_format: None,
             reads_format: None,
-            storage: None,
         };
         let membership = ring.join(instance, MemberLifecycleState::Joining).await.unwrap();
         let activate = async {

@@ -221,7 +221,6 @@ mod tests {
             opens_marks: false,
             storage_format: None,
             reads_format: None,
-            storage: None,
         };
         let membership = ring.join(instance.clone(), MemberLifecycleState::Joining).await.unwrap();
         let remote = Arc::new(GrpcMemberConnector::new(PeerChannels::new(PeerConfig::default())));

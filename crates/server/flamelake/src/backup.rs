@@ -254,13 +254,13 @@ async fn open_logs(settings: &ServerSettings, bucket: &Bucket) -> anyhow::Result
 }
 
 /// A member of the cluster that uses a storage, or whose release does not report which storage it uses.
-struct StorageUser {
-    member: ClusterMemberRecord,
-    is_running: bool,
+pub(crate) struct StorageUser {
+    pub(crate) member: ClusterMemberRecord,
+    pub(crate) is_running: bool,
 }
 
 /// Lists the members that may use the storage of `settings`. The others belong to the running cluster beside which a restore is rehearsed.
-async fn list_storage_users(settings: &ServerSettings) -> anyhow::Result<Vec<StorageUser>> {
+pub(crate) async fn list_storage_users(settings: &ServerSettings) -> anyhow::Result<Vec<StorageUser>> {
     let name = name_storage(settings);
     let mut members = Vec::new();
     let mut running = BTreeSet::new();

@@ -28,10 +28,9 @@ struct Certificates {
 
 /// Registers the validity of every certificate that this process presents or trusts. Without TLS, the metrics have no series.
 pub(crate) fn register(settings: &ServerSettings, tls: &Tls, registry: &Registry) {
-    let ports = [("tls-http", &tls.http), ("tls-grpc", &tls.grpc), ("tls-admin", &tls.admin)];
     let certificates = Certificates {
-        ports: ports.into_iter().filter_map(|(name, port)| Some((name, Arc::clone(port.as_ref()?)))).collect(),
-        peers: tls.peers.clone(),
+        ports: tls.ports_with_files(),
+        peers: tls.connector_with_files(),
         fixed: read_startup_files(settings),
         start: IntGaugeVec::named(
             "flamelake_certificate_start_timestamp_seconds",

@@ -79,7 +79,7 @@ const ADMIN_COMMANDS_WITH_SERVER: [AdminCommand; 8] = [
 ];
 
 /// The admin commands that read the storage themselves.
-const ADMIN_COMMANDS_ON_STORAGE: [AdminCommand; 14] = [
+const ADMIN_COMMANDS_ON_STORAGE: [AdminCommand; 15] = [
     ["backup", "[TENANT…]", "Add a snapshot to a backup. Servers can keep running"],
     ["snapshots", "[TENANT…]", "List the snapshots of a backup"],
     ["restore", "[TENANT…]", "Restore a snapshot, and count the result"],
@@ -91,6 +91,7 @@ const ADMIN_COMMANDS_ON_STORAGE: [AdminCommand; 14] = [
     ["catalog verify", "TENANT", "Compare the chain of commits with the blocks. Changes nothing"],
     ["catalog rebuild", "TENANT", "Add the blocks that a lost catalog had. Servers can keep running"],
     ["storage probe", "", "Test whether the object store supports what a server requires"],
+    ["rotate-secret", "", "Replace the secret of a cluster's members. They can keep running"],
     ["log list", "[INGESTER]", "List the write-ahead logs. For a log on a disk, stop its ingester"],
     ["log inspect", "INGESTER [EPOCH]", "List the segments of a log, and whether their data is in blocks"],
     ["log abandon", "", "Let a single server start although the disk with its log is lost"],

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use anyhow::{Context as _, ensure};
 use flamelake_cluster::{Cluster, ClusterConfig, ClusterDeps, GrpcMemberConnector};
 use flamelake_ring::{ClusterRole, MemberId, MemberIdentity, Ring, RingConfig, RingDeps};
-use flamelake_rpc::peer::PeerChannels;
 use flamelake_runtime::clock::SharedClock;
 use ulid::Ulid;
 
@@ -17,8 +16,14 @@ use crate::wiring::log_url;
 const SINGLE_SERVER_ID: &str = "all";
 
 /// Reads the members of the ring. Waits for etcd without a timeout.
-pub(crate) async fn open(process: &Process) -> anyhow::Result<Cluster> {
-    let Process { settings, roles, tls, clock, registry } = process;
+pub(crate) async fn open_ring(process: &Process) -> anyhow::Result<Ring> {
+    let deps = RingDeps { clock: SharedClock::clone(&process.clock), registry: process.registry.clone() };
+    Ok(Ring::open(process.settings.ring.clone(), deps).await?)
+}
+
+/// Returns this process as a member that has not joined yet.
+pub(crate) fn create(process: &Process, ring: Ring) -> anyhow::Result<Cluster> {
+    let Process { settings, roles, tls, clock, .. } = process;
     let log_url = log_url(settings);
     let config = ClusterConfig {
         is_alone: !settings.has_peers(),
@@ -38,12 +43,9 @@ pub(crate) async fn open(process: &Process) -> anyhow::Result<Cluster> {
         opens_marks: roles.has(ClusterRole::Ingester) && settings.has_peers() && !log_url.starts_with("file:"),
         storage_format: Some(settings.catalog.format_max),
         reads_format: Some(flamelake_catalog::CATALOG_FORMAT_MAX),
-        storage: Some(crate::storage_name::name_storage(settings)),
         log_url: roles.has(ClusterRole::Ingester).then_some(log_url),
     };
-    let deps = RingDeps { clock: SharedClock::clone(clock), registry: registry.clone() };
-    let ring = Ring::open(settings.ring.clone(), deps).await?;
-    let remote = GrpcMemberConnector::new(PeerChannels::new(settings.peers.clone()).with_tls(tls.peers.clone()));
+    let remote = GrpcMemberConnector::new(tls.peer_channels(settings));
     Ok(Cluster::new(config, instance, ClusterDeps { ring, remote: Arc::new(remote), clock: SharedClock::clone(clock) }))
 }
 

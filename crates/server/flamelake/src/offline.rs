@@ -58,6 +58,7 @@ pub(crate) async fn run(words: &[&str], settings: &ServerSettings) -> anyhow::Re
         ["catalog", "verify", tenant] => offline.catalog_verify(&parse(tenant)?).await,
         ["catalog", "rebuild", tenant] => offline.catalog_rebuild(&parse(tenant)?).await,
         ["storage", "probe"] => probe_store(&offline.bucket, settings).await,
+        ["rotate-secret"] => crate::cluster_secret::rotate(&offline.bucket, settings).await,
         ["log", "list"] => offline.log_list(None).await,
         ["log", "list", ingester] => offline.log_list(Some(ingester)).await,
         ["log", "inspect", ingester] => offline.log_inspect(ingester, None).await,

@@ -99,13 +99,11 @@ impl Reloader {
     }
 
     pub(crate) fn watch_tls(&mut self, tls: &Tls) {
-        for (name, port) in [("tls-http", &tls.http), ("tls-grpc", &tls.grpc), ("tls-admin", &tls.admin)] {
-            if let Some(port) = port {
-                self.add(name, Arc::clone(port) as _);
-            }
+        for (name, port) in tls.ports_with_files() {
+            self.add(name, port);
         }
-        if let Some(peers) = &tls.peers {
-            self.add("tls-peers", Arc::clone(peers) as _);
+        if let Some(connector) = tls.connector_with_files() {
+            self.add("tls-peers", connector);
         }
     }
 

@@ -39,6 +39,11 @@ impl Roles {
         self.0.contains(&role)
     }
 
+    /// Whether this process has a role that cannot work without the permission to write to the bucket.
+    pub(crate) fn writes_blocks(&self) -> bool {
+        self.has(ClusterRole::Ingester) || self.has(ClusterRole::Compactor)
+    }
+
     /// The roles as a list.
     pub(crate) fn to_vec(&self) -> Vec<ClusterRole> {
         self.0.clone()

@@ -21,9 +21,9 @@ use flamelake_auth::TokensFile;
 use flamelake_cluster::{Cluster, ClusterRequestBroadcaster, member_list_grpc_service};
 use flamelake_config::{LimitsSource, TenantLimits};
 use flamelake_ingester::Ingester;
+use flamelake_object_storage::Bucket;
 use flamelake_ring::{ClusterRole, EtcdSpaceWatch};
 use flamelake_rpc::RouterBuilder;
-use flamelake_rpc::peer::PeerChannels;
 use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
 
@@ -49,18 +49,18 @@ pub(crate) struct BuiltRoles {
 
 /// Builds the roles of this process. When it returns, the write-ahead logs of earlier runs have been replayed, and the roles can serve
 /// requests.
-pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::Result<BuiltRoles> {
+pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>, bucket: Bucket) -> anyhow::Result<BuiltRoles> {
     let Process { settings, roles, clock, registry, .. } = process;
     let limits_file = Some(&settings.runtime_config_file).filter(|file| !file.is_empty()).map(Into::into);
     let limits = Arc::new(TenantLimits::open(settings.limits.clone(), limits_file)?);
     limit_gauges::register(&limits, registry);
     let tokens_file = Some(&settings.auth_tokens_file).filter(|file| !file.is_empty());
     let tokens = tokens_file.map(|file| TokensFile::open(file.as_ref()).map(Arc::new)).transpose()?;
-    let peers = PeerChannels::new(settings.peers.clone()).with_tls(process.tls.peers.clone());
+    let peers = process.tls.peer_channels(settings);
     let inquiries = ClusterRequestBroadcaster::new(cluster.ring_handle(), cluster.local_member_id().clone(), peers);
     let budget = crate::query_budget::create(process);
     let deps = Deps { budget, settings, roles, cluster, clock, registry, limits: Arc::clone(&limits) as _, inquiries };
-    let (store, fetching_symbols) = store::open(&deps, &limits).await?;
+    let (store, fetching_symbols) = store::open(&deps, bucket, &limits).await?;
     // Build the ingester and the store-gateway first, because the other roles call them. A role that does not run in this process
     // contributes nothing.
     let (ingester, ingesting) = ingester::build(&deps, &store).await?;

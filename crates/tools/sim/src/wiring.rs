@@ -125,7 +125,6 @@ impl ProcessContext {
             opens_marks: roles.contains(&ClusterRole::Ingester) && self.release == Release::Current,
             storage_format: (self.release == Release::Current).then_some(CATALOG_FORMAT_MAX),
             reads_format: (self.release == Release::Current).then_some(CATALOG_FORMAT_MAX),
-            storage: None,
         };
         let remote = SimRemote {
             world: Arc::clone(&self.world),

@@ -30,7 +30,6 @@ pub(crate) fn instance(id: &str, log_url: Option<&str>) -> MemberIdentity {
         opens_marks: false,
         storage_format: None,
         reads_format: None,
-        storage: None,
     }
 }
 
@@ -94,6 +93,56 @@ async fn members_join_change_and_leave() {
     assert_eq!((ids(&last), last.member_list_version()), (vec!["a"], 3));
     other.stop().await;
     a.leave().await.unwrap();
+}
+
+fn storage(cluster_id: u128, name: &str) -> ClusterStorage {
+    ClusterStorage { cluster_id: cluster_id.into(), name: name.to_owned() }
+}
+
+#[tokio::test]
+async fn a_process_joins_only_the_cluster_of_its_storage() {
+    // The storage of the newcomer, and whether it gets in while the first member runs, and after that member has stopped.
+    for (own, expected) in [
+        (storage(1, "s3://prod"), [true, true]),
+        (storage(2, "s3://staging"), [false, false]),
+        (storage(2, "s3://prod"), [false, true]),
+        (storage(1, "s3://copy"), [false, true]),
+    ] {
+        let cluster = Cluster::new().await;
+        cluster.ring.bind_to_storage(storage(1, "s3://prod")).unwrap();
+        let first = cluster.ring.join(instance("a", Some("bucket")), MemberLifecycleState::Active).await.unwrap();
+        let beside_running = cluster.another().await.bind_to_storage(own.clone()).is_ok();
+        first.pause_for_restart().await.unwrap();
+        let beside_stopped = cluster.another().await.bind_to_storage(own.clone()).is_ok();
+        assert_eq!([beside_running, beside_stopped], expected, "{own:?}");
+    }
+}
+
+#[tokio::test]
+async fn of_two_clusters_that_start_together_one_gets_in() {
+    let cluster = Cluster::new().await;
+    let staging = cluster.another().await;
+    cluster.ring.bind_to_storage(storage(1, "s3://prod")).unwrap();
+    staging.bind_to_storage(storage(2, "s3://staging")).unwrap();
+    // Both charts call their first pod alike.
+    let join = async |ring: &Ring| ring.join(instance("a", Some("bucket")), MemberLifecycleState::Active).await;
+    let (refused, joined) = match tokio::join!(join(&cluster.ring), join(&staging)) {
+        (Err(refused), Ok(joined)) | (Ok(joined), Err(refused)) => (refused, joined),
+        both => panic!("{both:?}"),
+    };
+    assert!(refused.to_string().contains("give this one its own ring.etcd.prefix"), "{refused}");
+    joined.set_state(MemberLifecycleState::Leaving).await.expect("it was not displaced");
+}
+
+#[tokio::test]
+async fn a_member_of_another_cluster_that_does_not_check_is_left_out() {
+    let cluster = Cluster::new().await;
+    cluster.ring.bind_to_storage(storage(1, "s3://prod")).unwrap();
+    let _own = cluster.ring.join(instance("a", None), MemberLifecycleState::Active).await.unwrap();
+    let unbound = cluster.another().await;
+    let _other = unbound.join(instance("b", None), MemberLifecycleState::Active).await.unwrap();
+    let snapshot = cluster.until(|snapshot| snapshot.member_list_version() == 2).await;
+    assert_eq!(ids(&snapshot), ["a"]);
 }
 
 #[tokio::test]

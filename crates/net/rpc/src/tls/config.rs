@@ -28,14 +28,14 @@ flamelake_config::section! {
 flamelake_config::section! {
     /// TLS of the internal gRPC port: certificate files of the members of a cluster.
     pub struct GrpcTlsConfig {
-        /// PEM file with the certificate and its chain. Empty: no TLS.
+        /// PEM file with the certificate and its chain. Empty: the cluster's secret, which the members share through the bucket.
         "server.grpc-tls-cert-path" => pub cert_path: String = String::new(),
         /// PEM file with the key of the certificate.
         "server.grpc-tls-key-path" => pub key_path: String = String::new(),
         /// PEM file with the CA certificates of clients.
         "server.grpc-tls-client-ca" | "server.grpc-tls-ca-path" => pub client_ca: String = String::new(),
-        /// Client certificates: `none` = not requested, `request` = checked if the client sends one, `require` = required. With `require`,
-        /// only processes whose `rpc.tls-cert-path` was signed by these CAs can connect.
+        /// What a client must present: `none` = the cluster's secret, `require` = a certificate from these CAs (`rpc.tls-cert-path`),
+        /// `request` = one of the two.
         "server.grpc-tls-client-auth" => pub client_auth: CaseInsensitiveKeyword = "none".into(),
     }
 }
@@ -57,18 +57,19 @@ flamelake_config::section! {
 flamelake_config::section! {
     /// TLS of calls between processes: certificate files.
     pub struct PeerTlsConfig {
-        /// If true, use TLS. TLS is also used if one of the files below is set.
+        /// If true, the other members present certificates of their own instead of the cluster's secret. This also applies if one of the
+        /// files below is set.
         "rpc.tls-enabled" => pub enabled: bool = false,
         /// PEM file with the CA certificates of the internal ports. Empty: the CA certificates of the machine.
         "rpc.tls-ca-path" => pub ca_path: String = String::new(),
-        /// PEM file with the client certificate of this process. Empty: no client certificate.
+        /// PEM file with the client certificate of this process. Empty: the cluster's secret.
         "rpc.tls-cert-path" => pub cert_path: String = String::new(),
         /// PEM file with the key of the client certificate.
         "rpc.tls-key-path" => pub key_path: String = String::new(),
         /// Name that the certificates of all other processes must contain. Empty: the host under which each of them is called.
         "rpc.tls-server-name" => pub server_name: String = String::new(),
-        /// If true, the internal port also accepts plain text, and processes without TLS are called in plain text. The port is then open to
-        /// every client, so set this only while you turn TLS on or off in a running cluster.
+        /// If true, a process with its own certificates also works with members that use the cluster's secret. Set this while you add or
+        /// remove certificates in a running cluster.
         "rpc.tls-optional" => pub optional: bool = false,
     }
 }
@@ -87,18 +88,18 @@ pub enum ClientAuth {
 /// The files of a port with TLS: the certificate, its key and, for mutual TLS, the CA certificates of clients.
 #[derive(Clone, Debug)]
 pub struct ListenerTlsFiles {
-    pub(super) prefix: &'static str,
     pub(super) cert: PathBuf,
     pub(super) key: PathBuf,
     pub(super) client_ca: Option<PathBuf>,
     pub(super) client_auth: ClientAuth,
-    pub(super) accepts_plain_text: bool,
+    /// Whether members without certificates of their own are accepted too.
+    pub(super) is_optional: bool,
 }
 
 impl ListenerTlsFiles {
     /// Whether the port accepts only clients with a certificate from one of its CAs.
-    pub fn requires_client_certificate(&self) -> bool {
-        self.client_auth == ClientAuth::Require && !self.accepts_plain_text
+    pub(super) fn requires_client_certificate(&self) -> bool {
+        self.client_auth == ClientAuth::Require && !self.is_optional
     }
 
     /// Returns the files of the public port, or `None` if it uses plain text.
@@ -107,11 +108,11 @@ impl ListenerTlsFiles {
         Self::from_keys("server.http-tls", [cert_path, key_path, client_ca], client_auth)
     }
 
-    /// Returns the files of the internal port, or `None` if it uses plain text.
-    pub fn for_internal_port(config: &GrpcTlsConfig, peers: &PeerTlsConfig) -> Result<Option<Self>, TlsError> {
+    /// Returns the files of the internal port, or `None` if it has only the cluster's secret.
+    pub(super) fn for_internal_port(config: &GrpcTlsConfig, peers: &PeerTlsConfig) -> Result<Option<Self>, TlsError> {
         let GrpcTlsConfig { cert_path, key_path, client_ca, client_auth } = config;
         let files = Self::from_keys("server.grpc-tls", [cert_path, key_path, client_ca], client_auth)?;
-        Ok(files.map(|files| Self { accepts_plain_text: peers.optional, ..files }))
+        Ok(files.map(|files| Self { is_optional: peers.optional, ..files }))
     }
 
     /// Returns the files of the admin port, or `None` if it uses plain text.
@@ -149,7 +150,7 @@ impl ListenerTlsFiles {
             };
         }
         let client_ca = (!client_ca.is_empty()).then(|| client_ca.into());
-        Ok(Some(Self { prefix, cert: cert.into(), key: key.into(), client_ca, client_auth, accepts_plain_text: false }))
+        Ok(Some(Self { cert: cert.into(), key: key.into(), client_ca, client_auth, is_optional: false }))
     }
 }
 

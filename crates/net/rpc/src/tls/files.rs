@@ -10,6 +10,9 @@ use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::CertifiedKey;
+
+use super::secret::ClusterSecret;
 
 /// Maximum size of a PEM file. A file with all public CA certificates is about a quarter of this size.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -92,7 +95,13 @@ impl Pem {
         Ok(found)
     }
 
-    pub(super) fn key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
+    /// Returns these certificates with their `key`.
+    pub(super) fn certified_key(&self, key: &Self) -> Result<Arc<CertifiedKey>, TlsError> {
+        let certified = CertifiedKey::from_der(self.certificates()?, key.key()?, &provider());
+        certified.map(Arc::new).map_err(|source| self.refused(source))
+    }
+
+    fn key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
         // Drop the parser's error, because it may quote the private key.
         PrivateKeyDer::from_pem_slice(&self.bytes)
             .map_err(|_| self.invalid("the file contains no private key in PEM format".to_owned()))
@@ -106,7 +115,7 @@ impl Pem {
         Ok(roots)
     }
 
-    pub(super) fn refused(&self, source: rustls::Error) -> TlsError {
+    fn refused(&self, source: rustls::Error) -> TlsError {
         TlsError::Refused { path: self.path.clone(), source }
     }
 
@@ -122,41 +131,55 @@ impl std::fmt::Debug for Pem {
     }
 }
 
-/// A value that is built from PEM files, such as a TLS configuration. The content of the files is kept too, so that a reload can detect
-/// changes.
+/// What a TLS configuration is built from.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Sources {
+    pub(super) files: Vec<Pem>,
+    /// `None` if the cluster's secret is not used.
+    pub(super) secret: Option<ClusterSecret>,
+}
+
+/// A value such as a TLS configuration. Its sources are kept too, so that a reload can detect changes.
 #[derive(Debug)]
 pub(super) struct Reloadable<T> {
-    sources: Mutex<Vec<Pem>>,
+    sources: Mutex<Sources>,
     value: RwLock<Arc<T>>,
 }
 
 impl<T> Reloadable<T> {
-    pub(super) fn new(files: Vec<Pem>, value: T) -> Self {
-        Self { sources: Mutex::new(files), value: RwLock::new(Arc::new(value)) }
+    pub(super) fn new(sources: Sources, make: impl FnOnce(&Sources) -> Result<T, TlsError>) -> Result<Self, TlsError> {
+        let value = RwLock::new(Arc::new(make(&sources)?));
+        Ok(Self { sources: Mutex::new(sources), value })
     }
 
     /// Returns the PEM files from which the value now in use was built.
     pub(super) fn files(&self) -> Vec<Pem> {
-        self.sources.lock().clone()
+        self.sources.lock().files.clone()
     }
 
     pub(super) fn get(&self) -> Arc<T> {
         Arc::clone(&self.value.read())
     }
 
-    /// Rebuilds the value if `files` have changed, and returns whether it did. On an error, the previous value stays in use.
+    /// Rebuilds the value if `edit` changes its sources, and returns whether it did. On an error, the previous value stays in use.
     pub(super) fn rebuild_if_changed(
         &self,
-        files: Vec<Pem>,
-        make: impl FnOnce(&[Pem]) -> Result<T, TlsError>,
+        edit: impl FnOnce(&mut Sources),
+        make: impl FnOnce(&Sources) -> Result<T, TlsError>,
     ) -> Result<bool, TlsError> {
         let mut sources = self.sources.lock();
-        if *sources == files {
+        let mut edited = sources.clone();
+        edit(&mut edited);
+        if edited == *sources {
             return Ok(false);
         }
-        let value = make(&files)?;
-        *self.value.write() = Arc::new(value);
-        *sources = files;
+        *self.value.write() = Arc::new(make(&edited)?);
+        *sources = edited;
         Ok(true)
     }
+}
+
+/// Converts an error of rustls that concerns no particular file.
+pub(super) fn invalid_config(error: impl std::fmt::Display) -> TlsError {
+    TlsError::Config { problem: error.to_string() }
 }

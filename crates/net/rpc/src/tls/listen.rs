@@ -5,8 +5,10 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::ServerConfig;
-use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{ClientHello, ResolvesServerCert, WebPkiClientVerifier};
+use rustls::sign::CertifiedKey;
+use rustls::{RootCertStore, ServerConfig};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
@@ -15,7 +17,9 @@ use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 
 use super::config::{ClientAuth, ListenerTlsFiles};
-use super::files::{Pem, Reloadable, TlsError, provider};
+use super::files::{Pem, Reloadable, Sources, TlsError, invalid_config, provider};
+use super::secret::{ClusterSecret, SECRET_SERVER_NAME};
+use super::trust::{Revocations, Trust};
 use super::validity::{CertificateKind, CertificateValidity};
 
 /// The timeout for a whole handshake, including the wait for a free slot.
@@ -32,7 +36,10 @@ const HANDSHAKE_RECORD: u8 = 22;
 
 /// The TLS configuration of a port: its certificate, and the clients that it accepts.
 pub struct ListenerTlsAcceptor {
-    files: ListenerTlsFiles,
+    /// `None` for an internal port that has only the cluster's secret.
+    files: Option<ListenerTlsFiles>,
+    /// `None` if the files alone decide which clients are accepted.
+    trust: Option<Arc<Trust>>,
     current: Reloadable<ServerConfig>,
     handshakes: Semaphore,
 }
@@ -40,14 +47,47 @@ pub struct ListenerTlsAcceptor {
 impl ListenerTlsAcceptor {
     /// Reads the files at startup. Fails if one of them is invalid.
     pub fn open(files: ListenerTlsFiles) -> Result<Self, TlsError> {
-        let read = read(&files)?;
-        let config = config(&files, &read)?;
-        Ok(Self { current: Reloadable::new(read, config), files, handshakes: Semaphore::new(HANDSHAKES_MAX) })
+        Self::new(Some(files), None)
+    }
+
+    /// Opens the internal port, which always authenticates its clients: by the cluster's secret, unless `files` require a certificate.
+    pub(super) fn for_members(files: Option<ListenerTlsFiles>, trust: &Arc<Trust>) -> Result<Self, TlsError> {
+        let uses_secret = !files.as_ref().is_some_and(ListenerTlsFiles::requires_client_certificate);
+        Self::new(files, uses_secret.then(|| Arc::clone(trust)))
+    }
+
+    fn new(files: Option<ListenerTlsFiles>, trust: Option<Arc<Trust>>) -> Result<Self, TlsError> {
+        let sources = Sources { files: read(files.as_ref())?, secret: trust.as_deref().map(Trust::secret) };
+        let current = Reloadable::new(sources, |sources| config(files.as_ref(), sources))?;
+        Ok(Self { files, trust, current, handshakes: Semaphore::new(HANDSHAKES_MAX) })
+    }
+
+    /// Whether the operator has configured files for this port.
+    pub fn has_files(&self) -> bool {
+        self.files.is_some()
     }
 
     /// Reloads the files for new connections, and returns whether they have changed. On an error, the last valid version stays in use.
     pub fn reload_if_changed(&self) -> Result<bool, TlsError> {
-        self.current.rebuild_if_changed(read(&self.files)?, |read| config(&self.files, read))
+        let files = read(self.files.as_ref())?;
+        self.rebuild(|sources| sources.files = files)
+    }
+
+    pub(super) fn reload_secret(&self) -> Result<bool, TlsError> {
+        self.rebuild(|sources| sources.secret = self.trust.as_deref().map(Trust::secret))
+    }
+
+    fn rebuild(&self, edit: impl FnOnce(&mut Sources)) -> Result<bool, TlsError> {
+        self.current.rebuild_if_changed(edit, |sources| config(self.files.as_ref(), sources))
+    }
+
+    pub(crate) fn revocations(&self) -> Revocations {
+        self.trust.as_deref().map_or_else(Revocations::none, Trust::revocations)
+    }
+
+    fn accepts_plain_text(&self) -> bool {
+        let is_optional = self.files.as_ref().is_none_or(|files| files.is_optional);
+        is_optional && self.trust.as_deref().is_some_and(Trust::admits_unauthenticated)
     }
 
     /// Returns the validity periods of the certificates in use.
@@ -72,14 +112,20 @@ impl ListenerTlsAcceptor {
             // handshakes.
             let mut first = [0];
             if stream.peek(&mut first).await? == 1 && first[0] != HANDSHAKE_RECORD {
-                if self.files.accepts_plain_text {
+                if self.accepts_plain_text() {
                     return Ok(Either::Right(stream));
                 }
                 return Err(refuse_plain_text(stream, first[0]).await);
             }
             on_begin();
             let _permit = self.handshakes.acquire().await.map_err(io::Error::other)?;
-            TlsAcceptor::from(self.current.get()).accept(stream).await.map(Either::Left)
+            let encrypted = TlsAcceptor::from(self.current.get()).accept(stream).await?;
+            let has_certificate = encrypted.get_ref().1.peer_certificates().is_some();
+            if !has_certificate && self.trust.as_deref().is_some_and(|trust| !trust.admits_unauthenticated()) {
+                let problem = "the client has no certificate, and only members of the cluster may call this port";
+                return Err(io::Error::new(io::ErrorKind::PermissionDenied, problem));
+            }
+            Ok(Either::Left(encrypted))
         };
         let late = |_| io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out");
         tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await.map_err(late)?
@@ -110,7 +156,8 @@ async fn refuse_plain_text(mut stream: TcpStream, first: u8) -> io::Error {
 }
 
 /// Reads the certificate, the key and, if client certificates are requested, the CA certificates, in this order.
-fn read(files: &ListenerTlsFiles) -> Result<Vec<Pem>, TlsError> {
+fn read(files: Option<&ListenerTlsFiles>) -> Result<Vec<Pem>, TlsError> {
+    let Some(files) = files else { return Ok(Vec::new()) };
     [Some(&files.cert), Some(&files.key), files.client_ca.as_ref()]
         .into_iter()
         .flatten()
@@ -118,29 +165,53 @@ fn read(files: &ListenerTlsFiles) -> Result<Vec<Pem>, TlsError> {
         .collect()
 }
 
-fn config(files: &ListenerTlsFiles, read: &[Pem]) -> Result<ServerConfig, TlsError> {
-    let [certificate, key, authorities @ ..] = read else {
-        return Err(TlsError::Config { problem: format!("{}-cert-path and its key are not given", files.prefix) });
+fn config(files: Option<&ListenerTlsFiles>, sources: &Sources) -> Result<ServerConfig, TlsError> {
+    let (own, authorities) = match &sources.files[..] {
+        [certificate, key, authorities @ ..] => (Some(certificate.certified_key(key)?), authorities.first()),
+        _ => (None, None),
     };
+    let secret = sources.secret.as_ref();
+    let is_required = files.is_some_and(|files| files.client_auth == ClientAuth::Require);
+    let verifier = client_verifier(authorities, is_required, secret)?;
+    let certificates = ServerCertificates { own, secret: secret.map(ClusterSecret::certified_key).transpose()? };
     let builder = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
-    let builder = builder.map_err(|source| certificate.refused(source))?;
-    let builder = match authorities.first() {
-        None => builder.with_no_client_auth(),
-        Some(authorities) => {
-            let roots = Arc::new(authorities.roots()?);
-            let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider());
-            let verifier =
-                if files.client_auth == ClientAuth::Require { verifier } else { verifier.allow_unauthenticated() };
-            let refused = |error: rustls::server::VerifierBuilderError| {
-                authorities.refused(rustls::Error::General(error.to_string()))
-            };
-            builder.with_client_cert_verifier(verifier.build().map_err(refused)?)
-        }
-    };
-    let config = builder.with_single_cert(certificate.certificates()?, key.key()?);
-    let mut config = config.map_err(|source| certificate.refused(source))?;
+    let builder = builder.map_err(invalid_config)?.with_client_cert_verifier(verifier);
+    let mut config = builder.with_cert_resolver(Arc::new(certificates));
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(config)
+}
+
+fn client_verifier(
+    authorities: Option<&Pem>,
+    is_required: bool,
+    secret: Option<&ClusterSecret>,
+) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
+    let mut roots = authorities.map_or_else(|| Ok(RootCertStore::empty()), Pem::roots)?;
+    if let Some(secret) = secret {
+        roots = secret.extend_roots(roots)?;
+    }
+    if roots.is_empty() {
+        return Ok(WebPkiClientVerifier::no_client_auth());
+    }
+    let mut verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider());
+    // With the secret, `accept` decides about clients without a certificate, because the answer changes while the process runs.
+    if !is_required || secret.is_some() {
+        verifier = verifier.allow_unauthenticated();
+    }
+    verifier.build().map_err(invalid_config)
+}
+
+/// Presents the cluster's secret to a client that asks for its name, and the operator's certificate to all others.
+#[derive(Debug)]
+struct ServerCertificates {
+    own: Option<Arc<CertifiedKey>>,
+    secret: Option<Arc<CertifiedKey>>,
+}
+
+impl ResolvesServerCert for ServerCertificates {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        if hello.server_name() == Some(SECRET_SERVER_NAME) { self.secret.clone() } else { self.own.clone() }
+    }
 }
 
 #[cfg(test)]

@@ -6,3 +6,4 @@ mod grpc;
 mod server;
 mod connections;
 mod tls;
+mod members;

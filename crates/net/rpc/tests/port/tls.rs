@@ -6,12 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_config::{ConfigSection as _, ConfiguredValues};
 use flamelake_rpc::TenancyMode;
-use flamelake_rpc::peer::{PeerChannels, PeerConfig};
-use flamelake_rpc::tls::{
-    GrpcTlsConfig, HttpTlsConfig, ListenerTlsAcceptor, ListenerTlsFiles, PeerTlsConfig, PeerTlsConnector,
-};
+use flamelake_rpc::tls::{HttpTlsConfig, ListenerTlsAcceptor, ListenerTlsFiles};
 use flamelake_testkit::certificates::{CertificateFiles, TestCertificateAuthority};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -19,12 +15,10 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-use tonic_health::pb::HealthCheckRequest;
-use tonic_health::pb::health_client::HealthClient;
 
 use crate::support::TestServer;
 
-fn text(path: &Path) -> String {
+pub(crate) fn text(path: &Path) -> String {
     path.display().to_string()
 }
 
@@ -74,7 +68,11 @@ async fn ask(mut stream: TlsStream<TcpStream>) -> io::Result<String> {
     Ok(answer)
 }
 
-async fn get(to: SocketAddr, trusted: &TestCertificateAuthority, own: Option<&CertificateFiles>) -> io::Result<String> {
+pub(crate) async fn get(
+    to: SocketAddr,
+    trusted: &TestCertificateAuthority,
+    own: Option<&CertificateFiles>,
+) -> io::Result<String> {
     ask(connect(to, trusted, own, "http/1.1").await?).await
 }
 
@@ -182,84 +180,4 @@ async fn new_files_count_for_new_connections_and_broken_ones_not_at_all() {
     assert!(get(server.address, &second, None).await.unwrap().ends_with("fine"));
     assert!(get(server.address, &first, None).await.is_err());
     assert!(ask(early).await.unwrap().ends_with("fine"), "an open connection lives on");
-}
-
-#[tokio::test]
-async fn peers_call_over_mutual_tls_and_strangers_are_refused() {
-    let (Some(authority), Some(other)) =
-        (TestCertificateAuthority::new("tls port"), TestCertificateAuthority::new("tls port"))
-    else {
-        return;
-    };
-    let tls = listen(&authority.issue_certificate("port"), Some(&authority), "require");
-    let server = TestServer::start_with_tls(TenancyMode::Single, tls).await;
-    let files = |trusted: &TestCertificateAuthority, own: &CertificateFiles| PeerTlsConfig {
-        ca_path: text(&trusted.certificate_path()),
-        cert_path: text(&own.certificate),
-        key_path: text(&own.key),
-        ..PeerTlsConfig::default()
-    };
-    let check = async |config: PeerTlsConfig| {
-        let tls = PeerTlsConnector::open(&config).unwrap().map(Arc::new);
-        let peers = PeerChannels::new(PeerConfig::default()).with_tls(tls);
-        let channel = peers.channel(&server.address.to_string()).unwrap();
-        HealthClient::new(channel).check(HealthCheckRequest::default()).await.map(drop)
-    };
-    let good = authority.issue_certificate("good");
-    let bad = other.issue_certificate("bad");
-    check(files(&authority, &good)).await.unwrap();
-    check(PeerTlsConfig { server_name: "localhost".to_owned(), ..files(&authority, &good) }).await.unwrap();
-    // The server does not trust this client certificate.
-    assert!(check(files(&authority, &bad)).await.is_err());
-    // The client does not trust the server, or the server has another name. In both cases no request was sent.
-    for config in
-        [files(&other, &good), PeerTlsConfig { server_name: "another".to_owned(), ..files(&authority, &good) }]
-    {
-        assert!(flamelake_rpc::peer::is_connect_error(&check(config).await.unwrap_err()));
-    }
-    assert!(
-        PeerTlsConnector::open(&PeerTlsConfig::load(&mut ConfiguredValues::new(PeerTlsConfig::keys())).unwrap())
-            .unwrap()
-            .is_none()
-    );
-}
-
-#[tokio::test]
-async fn a_member_with_optional_tls_works_with_members_before_and_after_the_switch() {
-    let Some(authority) = TestCertificateAuthority::new("tls port") else { return };
-    let own = authority.issue_certificate("member");
-    let [ca_path, cert_path, key_path] =
-        [&authority.certificate_path(), &own.certificate, &own.key].map(|path| text(path));
-    let port = GrpcTlsConfig {
-        cert_path: cert_path.clone(),
-        key_path: key_path.clone(),
-        client_ca: ca_path.clone(),
-        client_auth: "require".into(),
-    };
-    let required = PeerTlsConfig { ca_path, cert_path, key_path, ..PeerTlsConfig::default() };
-    let optional = PeerTlsConfig { optional: true, ..required.clone() };
-    let mut servers = vec![TestServer::start(TenancyMode::Single).await];
-    for config in [&optional, &required] {
-        let files = ListenerTlsFiles::for_internal_port(&port, config).unwrap().unwrap();
-        assert_eq!(files.requires_client_certificate(), !config.optional);
-        let tls = Arc::new(ListenerTlsAcceptor::open(files).unwrap());
-        servers.push(TestServer::start_with_tls(TenancyMode::Single, tls).await);
-    }
-    let wrong_name = PeerTlsConfig { server_name: "another".to_owned(), ..optional.clone() };
-    // Whether each caller reaches a member without TLS, one with optional TLS, and one that requires it.
-    for (caller, expected) in [
-        (PeerTlsConfig::default(), [true, true, false]),
-        (optional, [true, true, true]),
-        (required, [false, true, true]),
-        (wrong_name, [true, false, false]),
-    ] {
-        let tls = PeerTlsConnector::open(&caller).unwrap().map(Arc::new);
-        let peers = PeerChannels::new(PeerConfig::default()).with_tls(tls);
-        let mut reached = Vec::new();
-        for server in &servers {
-            let channel = peers.channel(&server.address.to_string()).unwrap();
-            reached.push(HealthClient::new(channel).check(HealthCheckRequest::default()).await.is_ok());
-        }
-        assert_eq!(reached, expected, "{caller:?}");
-    }
 }

@@ -1,4 +1,4 @@
-//! Opens the bucket and the catalogs.
+//! Tests the bucket, and opens the catalogs.
 
 use std::sync::Arc;
 
@@ -7,7 +7,6 @@ use flamelake_catalog::{CATALOG_FORMAT_MAX, CatalogStore};
 use flamelake_config::TenantLimits;
 use flamelake_debuginfo::{Symboliser, SymboliserDeps};
 use flamelake_object_storage::Bucket;
-use flamelake_ring::ClusterRole;
 
 use super::Deps;
 use crate::contribution::Contribution;
@@ -35,13 +34,16 @@ impl Store {
     }
 }
 
-/// Opens the bucket, the catalogs, the directory of tenants and tokens, and the symboliser. Also returns the background tasks of the
+/// Opens the catalogs, the directory of tenants and tokens, and the symboliser. Also returns the background tasks of the
 /// symboliser.
-pub(super) async fn open(deps: &Deps<'_>, limits: &Arc<TenantLimits>) -> anyhow::Result<(Store, Contribution)> {
-    let bucket = arbiter::open_bucket(deps.settings, deps.clock, deps.registry)?;
+pub(super) async fn open(
+    deps: &Deps<'_>,
+    bucket: Bucket,
+    limits: &Arc<TenantLimits>,
+) -> anyhow::Result<(Store, Contribution)> {
     let bucket = retention_size::limit(bucket, deps.settings);
     // Only ingesters and compactors test the object store at startup, so a read-only process needs no write permission.
-    if deps.roles.has(ClusterRole::Ingester) || deps.roles.has(ClusterRole::Compactor) {
+    if deps.roles.writes_blocks() {
         arbiter::check_store(&bucket, deps.settings, deps.clock).await?;
     }
     let config = deps.settings.catalog.clone();
