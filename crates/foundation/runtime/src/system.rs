@@ -6,12 +6,14 @@
 mod linux;
 #[cfg(target_os = "macos")]
 mod macos;
+#[cfg(any(target_os = "macos", test))]
+mod lsof;
 mod usage;
 
 #[cfg(not(target_os = "macos"))]
-pub use linux::{available_bytes, host_name, open_files_limit, resident_bytes, usage};
+pub use linux::{available_bytes, host_name, is_client_own_user_or_root, open_files_limit, resident_bytes, usage};
 #[cfg(target_os = "macos")]
-pub use macos::{available_bytes, host_name, open_files_limit, resident_bytes, usage};
+pub use macos::{available_bytes, host_name, is_client_own_user_or_root, open_files_limit, resident_bytes, usage};
 pub use usage::Usage;
 
 /// Logs a warning for each value that the operating system does not report, such as the memory size, with the consequence. Call it once, at
@@ -40,6 +42,18 @@ pub fn warn_of_unreported_system_values() {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_connection_has_an_owner_until_its_client_closes_it() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let server = listener.local_addr().unwrap();
+        let stream = std::net::TcpStream::connect(server).unwrap();
+        let (_accepted, client) = listener.accept().unwrap();
+        assert_eq!(is_client_own_user_or_root(client, server), Some(true));
+        // Any user could otherwise pass for root, by closing the connection right after the request.
+        drop(stream);
+        assert_eq!(is_client_own_user_or_root(client, server), None);
+    }
 
     #[test]
     fn this_process_is_measured() {

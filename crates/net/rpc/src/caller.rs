@@ -1,8 +1,16 @@
-//! The remote address of a request, and the check whether it comes directly from this machine.
+//! The remote address of a request, and the check whether it comes from an operator on this machine.
+//!
+//! A loopback address proves nothing, because every user and every proxy of the machine has one. So the operating system is asked who has
+//! opened the connection, as in PostgreSQL's peer authentication.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
-use http::{Request, Version, header};
+use flamelake_runtime::spawn_blocking;
+use flamelake_runtime::system::is_client_own_user_or_root;
+use http::{Extensions, Request, Version, header};
+use tokio::net::TcpStream;
+use tokio::sync::OnceCell;
 
 use crate::host;
 
@@ -11,6 +19,43 @@ use crate::host;
 pub struct CallerAddress {
     /// The address of the client, or of the last proxy in front of this server.
     pub address: SocketAddr,
+}
+
+/// A connection from a loopback address. The server stores it in the extensions of its requests.
+#[derive(Debug)]
+pub(crate) struct LoopbackConnection {
+    client: SocketAddr,
+    server: SocketAddr,
+    is_of_trusted_user: OnceCell<bool>,
+}
+
+/// In the extensions of a request, this proves that the server's own user or root has sent it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TrustedUser;
+
+impl LoopbackConnection {
+    /// Returns `None` for a connection from another address.
+    pub(crate) fn new(caller: CallerAddress, socket: &TcpStream) -> Option<Arc<Self>> {
+        if !caller.address.ip().is_loopback() {
+            return None;
+        }
+        let server = CallerAddress::new(socket.local_addr().ok()?).address;
+        Some(Arc::new(Self { client: caller.address, server, is_of_trusted_user: OnceCell::new() }))
+    }
+
+    /// Adds [`TrustedUser`] to the extensions of a request that deserves it. The first call for a connection reads all sockets of the
+    /// machine, so call it only if the result matters.
+    pub(crate) async fn identify_user(extensions: &mut Extensions) {
+        let Some(connection) = extensions.get::<Arc<Self>>().cloned() else { return };
+        let Self { client, server, .. } = *connection;
+        let look_up = || async move {
+            let found = spawn_blocking(move || is_client_own_user_or_root(client, server)).await;
+            matches!(found, Ok(Some(true)))
+        };
+        if *connection.is_of_trusted_user.get_or_init(look_up).await {
+            extensions.insert(TrustedUser);
+        }
+    }
 }
 
 /// Why a request is not accepted as coming directly from a program on this machine.
@@ -25,6 +70,8 @@ pub(crate) enum NotLocal {
     Http10,
     /// The request names a host other than the loopback interface. Either a proxy forwarded it, or a web page used DNS rebinding.
     Host,
+    /// Another user of this machine has opened the connection, or the operating system does not report who has.
+    User,
 }
 
 impl NotLocal {
@@ -35,6 +82,7 @@ impl NotLocal {
             Self::Proxy => "this request came through a proxy",
             Self::Http10 => "this request uses HTTP/1.0, which indicates a proxy",
             Self::Host => "this request names another host than localhost or a loopback address",
+            Self::User => "this request comes from another user of this machine",
         }
     }
 }
@@ -61,8 +109,8 @@ impl CallerAddress {
         Self { address: SocketAddr::new(address.ip().to_canonical(), address.port()) }
     }
 
-    /// Checks that the request comes directly from a program on this machine. A local proxy also connects from a loopback address, so the
-    /// proxy headers, the HTTP version and the requested host are checked too. A proxy that changes none of them cannot be recognised.
+    /// Checks that the request comes directly from the server's user or root on this machine. A proxy may run as such a user too, so the
+    /// proxy headers, the HTTP version and the requested host are also checked.
     pub(crate) fn check_local<B>(request: &Request<B>) -> Result<(), NotLocal> {
         let caller = request.extensions().get::<Self>();
         let headers = request.headers();
@@ -79,10 +127,10 @@ impl CallerAddress {
         if request.version() < Version::HTTP_11 {
             return Err(NotLocal::Http10);
         }
-        match host::requested(request.uri(), headers) {
-            Some(host) if !host::is_loopback(host) => Err(NotLocal::Host),
-            _ => Ok(()),
+        if host::requested(request.uri(), headers).is_some_and(|host| !host::is_loopback(host)) {
+            return Err(NotLocal::Host);
         }
+        request.extensions().get::<TrustedUser>().map(drop).ok_or(NotLocal::User)
     }
 }
 
@@ -91,7 +139,8 @@ mod tests {
     use super::*;
 
     fn request(address: &str) -> http::request::Builder {
-        Request::builder().uri("/ingester/flush").extension(CallerAddress { address: address.parse().unwrap() })
+        let caller = CallerAddress { address: address.parse().unwrap() };
+        Request::builder().uri("/ingester/flush").extension(caller).extension(TrustedUser)
     }
 
     fn check(address: &str, headers: &[(&str, &str)]) -> Result<(), NotLocal> {
@@ -129,6 +178,9 @@ mod tests {
             assert_eq!(check("127.0.0.1:1", &[(name, "x")]), Err(NotLocal::Proxy), "{name}");
         }
         assert_eq!(CallerAddress::check_local(&Request::new(())), Err(NotLocal::Address));
+        let mut of_another_user = request("127.0.0.1:1").body(()).unwrap();
+        of_another_user.extensions_mut().remove::<TrustedUser>();
+        assert_eq!(CallerAddress::check_local(&of_another_user), Err(NotLocal::User));
         for (version, expected) in [(Version::HTTP_10, Err(NotLocal::Http10)), (Version::HTTP_2, Ok(()))] {
             assert_eq!(
                 CallerAddress::check_local(&request("127.0.0.1:1").version(version).body(()).unwrap()),

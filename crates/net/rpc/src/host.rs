@@ -66,6 +66,16 @@ impl AllowedHosts {
         names.iter().map(name).collect::<Result<_, _>>().map(Self)
     }
 
+    /// Adapts the list to a port that listens at `address`. No other machine reaches a loopback address, so a foreign name can only come
+    /// from DNS rebinding or a proxy. There, an empty list allows only local names.
+    #[must_use]
+    pub fn for_port_at(&self, address: IpAddr) -> Self {
+        if self.0.is_empty() && address.to_canonical().is_loopback() {
+            return Self(Arc::new(["localhost".to_owned()]));
+        }
+        self.clone()
+    }
+
     /// Whether a request for `host[:port]` is allowed. The check protects against DNS rebinding in browsers, which always send a host. A
     /// request without a host is therefore allowed.
     pub(crate) fn allows(&self, text: Option<&str>) -> bool {
@@ -99,6 +109,19 @@ mod tests {
         ] {
             assert_eq!(split(text), expected, "{text}");
         }
+    }
+
+    #[test]
+    fn a_port_on_loopback_allows_only_local_and_listed_names() {
+        let allows = |list: &[&str], address: &str, host| {
+            AllowedHosts::parse(list).unwrap().for_port_at(address.parse().unwrap()).allows(Some(host))
+        };
+        for address in ["127.0.0.1", "::1", "::ffff:127.0.0.1"] {
+            assert!(allows(&[], address, "localhost:4040") && allows(&[], address, "127.0.0.1:4040"));
+            assert!(!allows(&[], address, "other.example:4040"));
+            assert!(allows(&["other.example"], address, "other.example:4040"));
+        }
+        assert!(allows(&[], "::", "other.example") && allows(&[], "192.0.2.1", "other.example"));
     }
 
     #[test]

@@ -119,6 +119,16 @@ pub(crate) fn access(path: &str) -> RequiredAccess {
     find_access(path).unwrap_or(ADMIN)
 }
 
+/// Returns the access that `path` requires on the admin port of a server without tokens. That port is for operators, except for the probes
+/// of Kubernetes and for Prometheus.
+pub(crate) fn access_on_admin_port_without_tokens(path: &str) -> RequiredAccess {
+    match access(path) {
+        _ if matches!(path, "/ready" | "/healthz" | "/metrics") => RequiredAccess::Open,
+        for_operators @ (DELETE | RequiredAccess::Operator | RequiredAccess::TenantAdmin) => for_operators,
+        _ => ADMIN,
+    }
+}
+
 fn find_access(path: &str) -> Option<RequiredAccess> {
     // As a fast filter, first compare only the byte after the leading slash, which rules out most known paths.
     let similar = PATHS.iter().filter(|(known, _)| known.as_bytes().get(1) == path.as_bytes().get(1));

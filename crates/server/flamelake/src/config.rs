@@ -18,7 +18,8 @@ flamelake_config::section! {
         /// groups `write` (distributor, ingester), `read` (querier) and `backend` (store-gateway, compactor). Anything other than all roles
         /// requires `ring.etcd.endpoints`.
         "target" => pub target: CaseInsensitiveKeyword = "all".into(),
-        /// Address of the public port, which serves Connect, gRPC, gRPC-Web and HTTP. Empty: all interfaces.
+        /// Address of the public port, which serves Connect, gRPC, gRPC-Web and HTTP. `::` or empty: all interfaces. Default:
+        /// the environment variable `FLAMELAKE_LISTEN_ADDRESS`, or else all interfaces with `auth.tokens-file`, and `localhost` without it.
         "server.http-listen-address" => pub http_listen_address: String = String::new(),
         /// Number of the public port.
         "server.http-listen-port" => pub http_listen_port: u16 = 4040,
@@ -27,7 +28,8 @@ flamelake_config::section! {
         /// Number of the internal gRPC port, on which the members of a cluster call each other. It is only open if `ring.etcd.endpoints` is
         /// set.
         "server.grpc-listen-port" => pub grpc_listen_port: u16 = 9095,
-        /// Address of the admin port. Empty: all interfaces.
+        /// Address of the admin port. `::` or empty: all interfaces. Default: `localhost` if the public port is on loopback and there is no
+        /// `auth.tokens-file`, and otherwise all interfaces.
         "server.admin-listen-address" => pub admin_listen_address: String = String::new(),
         /// Number of the admin port, which serves requests that users must not make: `/ring`, `/ingester/…`, `/config`, `/debug/pprof/` and
         /// `/api/v1/delete`. Its `/metrics` contains the names of all tenants. 0 = the public port serves these requests.
@@ -50,19 +52,18 @@ flamelake_config::section! {
         "server.http-body-idle-timeout" => pub http_body_idle_timeout: Duration = Duration::from_secs(30),
         /// Host names under which clients call the public and the admin port; `*.example.org` includes all names below it. Requests for
         /// other hosts fail with status 403. This prevents a web page from reaching a server in a private network through a host name of
-        /// its own. IP addresses and `localhost` are always allowed. Behind a proxy, list the names that the proxy sends. Empty: every name
-        /// is allowed.
+        /// its own. IP addresses and `localhost` are always allowed. Behind a proxy, list the names that the proxy sends. Empty: a port that
+        /// listens on loopback allows no other name, and any other port allows every name.
         "server.allowed-hosts" => pub allowed_hosts: Vec<String> = Vec::new(),
         /// If true, every request must name its tenant in the `X-Scope-OrgID` header; otherwise it gets 401. If false, all data belongs to
         /// the tenant `anonymous`.
         "auth.multitenancy-enabled" | "multitenancy-enabled" => pub multitenancy_enabled: bool = false,
         /// File with request tokens, one per line. If it is set, requests to the public and the admin port need a token
         /// (`docs/security.md`). `flamelake token` generates tokens. The file is reloaded when it changes. Empty: everyone can push and
-        /// query, and programs on this machine can also operate the server.
+        /// query, and the server's own user and root can also operate the server from its machine.
         "auth.tokens-file" => pub auth_tokens_file: String = String::new(),
-        /// If true, a server without `auth.tokens-file` lets everyone who reaches the public port delete data, flush, shut down ingesters,
-        /// read the configuration and record profiles of the server. If false, only programs on this machine and clients of the admin port
-        /// can do this.
+        /// If true, a server without `auth.tokens-file` lets everyone who reaches it delete data, flush, shut down ingesters, read the
+        /// configuration and record profiles of the server. If false, only the server's own user and root can do this, from its machine.
         "auth.open-admin" => pub auth_open_admin: bool = false,
         /// If true, only tenants that were created with `flamelake admin tenants create` can push and query. If false, a tenant also begins
         /// with its first push.

@@ -12,6 +12,8 @@ use crate::build_kind::{BUILD_KIND, describe_slower_build};
 use crate::config::ServerSettings;
 use crate::ports::ListenAddresses;
 
+const HOW_TO_OPEN: &str = "to admit other machines, set --server.http-listen-address=:: and --auth.tokens-file";
+
 /// Prints who can reach the server, and where to view and to push profiles. It warns if the port is unprotected. With JSON logs, it only logs.
 pub(crate) fn greet(settings: &ServerSettings, listening: &ListenAddresses, took: Duration) {
     warn_if_open(settings, listening.public);
@@ -24,13 +26,17 @@ pub(crate) fn greet(settings: &ServerSettings, listening: &ListenAddresses, took
     // With JSON logs, do not print the plain-text greeting. Container runtimes merge standard output and standard error, so the text would
     // reach a log collector that expects JSON.
     if settings.telemetry.has_json_logs() {
+        if is_closed(listening.public, required_credential(settings)) {
+            info!("only programs on this machine can connect; {HOW_TO_OPEN}");
+        }
         return;
     }
     let access = describe_access(listening.public, required_credential(settings));
+    let how_to_open = explain_how_to_open(listening.public, required_credential(settings));
     let program = program_name();
     let text = format!(
         "Flamelake {} is ready on {url} ({} ms)\n\
-         \x20 access: {access}\n\
+         \x20 access: {access}\n{how_to_open}\
          \x20 web UI: open {url} in a browser\n\
          \x20 send:   {program} scrape http://localhost:6060 --url {url}\n\
          \x20         {program} push cpu.pb.gz --label service_name=my-app --url {url}\n\
@@ -81,13 +87,22 @@ fn describe_access(address: SocketAddr, credential: Option<&str>) -> String {
     }
 }
 
+/// Whether the port is on loopback and without authentication, as it is by default.
+fn is_closed(address: SocketAddr, credential: Option<&str>) -> bool {
+    credential.is_none() && address.ip().to_canonical().is_loopback()
+}
+
+/// Returns a line of the greeting, or nothing if the operator has already opened or protected the port.
+fn explain_how_to_open(address: SocketAddr, credential: Option<&str>) -> String {
+    if is_closed(address, credential) { format!("          {HOW_TO_OPEN}\n") } else { String::new() }
+}
+
 /// Returns the address at which a user on this machine reaches the port.
 fn reachable(address: SocketAddr) -> SocketAddr {
     if address.ip().is_unspecified() { ([127, 0, 0, 1], address.port()).into() } else { address }
 }
 
-/// Warns if every client on the network can push and query. That is the usual default for this kind of server, but operators should learn
-/// of it early.
+/// Warns if every client on the network can push and query, as in the image and the chart without tokens.
 fn warn_if_open(settings: &ServerSettings, address: SocketAddr) {
     if required_credential(settings).is_none() && !address.ip().to_canonical().is_loopback() {
         warn!(

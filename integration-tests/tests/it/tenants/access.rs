@@ -136,14 +136,14 @@ async fn each_token_opens_its_routes() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn without_tokens_operators_are_on_this_machine() -> anyhow::Result<()> {
-    let server = Server::start(ServerOptions::new()).await?;
-    let open = Server::start(ServerOptions::new().flag("auth.open-admin=true")).await?;
+    let options = ServerOptions::new().flag("server.allowed-hosts=profiles.example");
+    let server = Server::start(options.clone()).await?;
+    let open = Server::start(options.flag("auth.open-admin=true")).await?;
     for (route, right) in ROUTES {
         let here = status_of(&server.url(), route, &[]).await?;
         ensure!(is_authorised(here), "{route} from here: {here}");
         let needs_operator = OPERATOR_RIGHTS.contains(right);
-        // These requests come from loopback but must not count as local. The first two headers show that a proxy has forwarded the request,
-        // and a foreign `Host` indicates DNS rebinding.
+        // These requests come from the server's user, but each header shows that a proxy has forwarded them.
         for header in [("x-forwarded-for", "192.0.2.7"), ("forwarded", "for=192.0.2.7"), ("host", "profiles.example")] {
             let there = status_of(&server.url(), route, &[header]).await?;
             ensure!(is_authorised(there) != needs_operator, "{route} with {header:?}: {there}");
@@ -163,8 +163,10 @@ async fn the_admin_port_is_the_operators() -> anyhow::Result<()> {
     let admin = format!("http://127.0.0.1:{port}");
     let from_afar = [("x-forwarded-for", "192.0.2.7"), ("x-scope-orgid", "team-a")];
     for (route, right) in ROUTES.iter().filter(|(_, right)| OPERATOR_RIGHTS.contains(right)) {
+        let here = status_of(&admin, route, &from_afar[1..]).await?;
+        ensure!(is_authorised(here) && here != StatusCode::NOT_FOUND, "{route} ({right}) on the admin port: {here}");
         let there = status_of(&admin, route, &from_afar).await?;
-        ensure!(is_authorised(there) && there != StatusCode::NOT_FOUND, "{route} ({right}) on the admin port: {there}");
+        ensure!(there == StatusCode::FORBIDDEN, "{route} ({right}) through a proxy: {there}");
         let moved = status_of(&server.url(), route, &[]).await?;
         let expected = [StatusCode::NOT_FOUND, StatusCode::NOT_IMPLEMENTED];
         ensure!(expected.contains(&moved), "{route} on the public port: {moved}");
@@ -202,7 +204,7 @@ async fn only_listed_hosts_are_served() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_cluster_with_tokens_wants_certificates_of_its_members() -> anyhow::Result<()> {
+fn a_cluster_with_tokens_needs_no_setting_for_its_members() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("tokens");
     std::fs::write(&file, generate_token("query")?.1)?;
@@ -214,10 +216,10 @@ fn a_cluster_with_tokens_wants_certificates_of_its_members() -> anyhow::Result<(
     };
     ensure!(check(&[])?.0);
     let cluster = "--ring.etcd.endpoints=127.0.0.1:1";
-    let (ok, output) = check(&[cluster])?;
-    ensure!(!ok && output.contains("server.grpc-tls-client-auth") && output.contains("rpc.allow-insecure"), "{output}");
-    let (ok, output) = check(&[cluster, "--rpc.allow-insecure=true"])?;
-    ensure!(ok, "{output}");
+    for flags in [&[cluster][..], &[cluster, "--rpc.allow-insecure=true"]] {
+        let (ok, output) = check(flags)?;
+        ensure!(ok, "{output}");
+    }
     Ok(())
 }
 

@@ -2,10 +2,12 @@
 
 use std::fs::{self, File};
 use std::io;
+use std::net::SocketAddr;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
+use procfs::net::TcpNetEntry;
 use procfs::process::{LimitValue, Process};
 
 use super::usage::Usage;
@@ -51,6 +53,28 @@ fn finite_limit(limit: LimitValue) -> Option<usize> {
 pub fn host_name() -> io::Result<String> {
     let name = fs::read_to_string("/proc/sys/kernel/hostname")?;
     Ok(name.trim().to_owned())
+}
+
+/// Whether the user of this process, or root, has opened the TCP connection from `client` to `server`. `None` if this machine has no such
+/// socket. It reads the list of all sockets, so it blocks.
+pub fn is_client_own_user_or_root(client: SocketAddr, server: SocketAddr) -> Option<bool> {
+    // The kernel writes the list page by page, and can skip an entry if another socket closes in between.
+    const ATTEMPTS: usize = 3;
+    let process = Process::myself().ok()?;
+    let find = |_| {
+        let in_table = |sockets: procfs::ProcResult<Vec<TcpNetEntry>>| find_owner(&sockets.ok()?, client, server);
+        in_table(process.tcp()).or_else(|| in_table(process.tcp6()))
+    };
+    let owner = (0..ATTEMPTS).find_map(find)?;
+    Some(owner == 0 || owner == process.status().ok()?.euid)
+}
+
+fn find_owner(sockets: &[TcpNetEntry], client: SocketAddr, server: SocketAddr) -> Option<u32> {
+    let is_same = |a: SocketAddr, b: SocketAddr| a.ip().to_canonical() == b.ip().to_canonical() && a.port() == b.port();
+    let is_client =
+        |socket: &&TcpNetEntry| is_same(socket.local_address, client) && is_same(socket.remote_address, server);
+    // A socket that its process has closed has no inode, and is listed as root's.
+    sockets.iter().filter(|socket| socket.inode != 0).find(is_client).map(|socket| socket.uid)
 }
 
 /// Measures this process.

@@ -1,6 +1,8 @@
 //! Gets the facts about the machine and this process on macOS. It has no `/proc`, so the crate `sysinfo` makes the system calls.
 
 use std::io;
+use std::net::SocketAddr;
+use std::process::Command;
 use std::sync::LazyLock;
 
 use parking_lot::Mutex;
@@ -33,6 +35,13 @@ pub fn open_files_limit() -> Option<usize> {
 /// The name of this machine.
 pub fn host_name() -> io::Result<String> {
     System::host_name().map_err(|error| io::Error::other(error.to_string()))
+}
+
+/// Whether the user of this process, or root, has opened the TCP connection from `client` to `server`. `None` if that socket is not found,
+/// as with all sockets of other users unless this process is root's. It runs `lsof`, so it blocks.
+pub fn is_client_own_user_or_root(client: SocketAddr, server: SocketAddr) -> Option<bool> {
+    let output = Command::new("/usr/sbin/lsof").args(super::lsof::arguments(client)).output().ok()?;
+    super::lsof::is_client_own_user_or_root(&String::from_utf8_lossy(&output.stdout), client, server)
 }
 
 /// Measures this process.

@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::progress::SharedProgress;
 use crate::bounded_body::BodyBudget;
+use crate::caller::LoopbackConnection;
 use crate::connection_limit::Slot;
 use crate::tls::ListenerTlsAcceptor;
 use crate::{CallerAddress, ServerConfig, ServerMetrics};
@@ -26,6 +28,7 @@ pub(super) struct Port {
     pub(super) bodies: Arc<BodyBudget>,
     pub(super) tls: Option<Arc<ListenerTlsAcceptor>>,
     pub(super) metrics: ServerMetrics,
+    /// Ends these connections, each after its running requests.
     pub(super) shutdown: CancellationToken,
 }
 
@@ -34,6 +37,7 @@ pub(super) struct Port {
 pub(super) struct Client {
     pub(super) port: Arc<Port>,
     pub(super) address: CallerAddress,
+    pub(super) loopback: Option<Arc<LoopbackConnection>>,
     pub(super) slot: Arc<Slot>,
     pub(super) progress: SharedProgress,
     /// Tells an HTTP/2 connection to send GOAWAY.
@@ -43,14 +47,23 @@ pub(super) struct Client {
 }
 
 impl Client {
-    pub(super) fn new(port: Arc<Port>, address: CallerAddress, slot: Slot) -> Self {
+    pub(super) fn new(port: Arc<Port>, address: CallerAddress, socket: &TcpStream, slot: Slot) -> Self {
         let clock = &port.metrics.clock;
         let renew_at = port.config.connection_age_max.map(|age_max| {
             // Between half of the age and all of it, so that clients which connected together do not reconnect together.
             let thousandths = 500 + (clock.random() % 501) as u32;
             clock.monotonic().saturating_add(age_max / 1000 * thousandths)
         });
-        Self { port, address, slot: Arc::new(slot), progress: Arc::default(), go_away: Notify::new(), renew_at }
+        let loopback = LoopbackConnection::new(address, socket);
+        Self {
+            port,
+            address,
+            loopback,
+            slot: Arc::new(slot),
+            progress: Arc::default(),
+            go_away: Notify::new(),
+            renew_at,
+        }
     }
 
     pub(super) fn is_due_for_renewal(&self) -> bool {

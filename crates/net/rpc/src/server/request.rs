@@ -136,6 +136,9 @@ async fn route(client: &Client, request: Request<LentBody>) -> Response<Body> {
     // Attach the state of the body to the request, so that the metrics middleware (`measure`) can see whether reading the body failed.
     head.extensions.insert(share);
     head.extensions.insert(client.address);
+    if let Some(connection) = &client.loopback {
+        head.extensions.insert(Arc::clone(connection));
+    }
     head.extensions.insert(Arc::clone(&client.slot));
     if let Some(uri) = collapse_slashes(&head.uri) {
         head.uri = uri;
