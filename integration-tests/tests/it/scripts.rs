@@ -44,6 +44,21 @@ fn the_answers_agree_with_the_openapi_document() -> anyhow::Result<()> {
 }
 
 #[test]
+fn strangers_get_only_what_the_manual_lists() -> anyhow::Result<()> {
+    run(&["scripts/check/strangers-test.py"])
+}
+
+#[test]
+fn two_clusters_on_one_etcd_stay_apart() -> anyhow::Result<()> {
+    run(&["scripts/check/members-test.py", "apart"])
+}
+
+#[test]
+fn the_secret_of_a_running_cluster_is_replaced() -> anyhow::Result<()> {
+    run(&["scripts/check/members-test.py", "rotation"])
+}
+
+#[test]
 fn the_unit_tests_of_the_web_ui_pass() -> anyhow::Result<()> {
     run(&["scripts/check/test-web.sh"])
 }
