@@ -48,7 +48,8 @@ pub(crate) fn secret(text: &str) -> Result<Secret, std::convert::Infallible> {
 /// Returns the secret from the command line, or else reads it from the file, without the blank lines around it.
 pub(crate) fn secret_or_file(given: Option<Secret>, file: Option<&Path>, flag: &str) -> anyhow::Result<Option<Secret>> {
     let (None, Some(file)) = (&given, file) else { return Ok(given) };
-    let text = read_text(file).with_context(|| format!("{flag} {}", file.display()))?;
+    // The error leaves out the path, because the secret itself may be written there by mistake.
+    let text = read_text(file).with_context(|| format!("cannot read the file that {flag} names"))?;
     let text = trim_blank_lines(&text);
     ensure!(
         !text.is_empty(),

@@ -46,6 +46,17 @@ pub enum ConfigError {
         #[source]
         source: std::io::Error,
     },
+    /// The file of a secret cannot be read. Its path is not shown, because the secret itself may be written there by mistake.
+    #[error("cannot read the file that {key} in {origin} names")]
+    ReadSecretFile {
+        /// The key as written.
+        key: String,
+        /// The file or flag that set it.
+        origin: String,
+        /// The I/O error.
+        #[source]
+        source: std::io::Error,
+    },
     /// A file that is not valid YAML.
     #[error("{origin} is not valid YAML")]
     Yaml {

@@ -19,6 +19,11 @@ pub trait ConfigValueType: Sized {
     /// Parses a value. `None` if the text is invalid.
     fn from_text(text: &str) -> Option<Self>;
 
+    /// Says where an invalid text is wrong, for a value that an error must not quote.
+    fn locate_mistake(_text: &str) -> Option<String> {
+        None
+    }
+
     /// Formats the value so that [`ConfigValueType::from_text`] reads it back. Secrets are masked instead.
     fn to_text(&self) -> String;
 }

@@ -1,6 +1,7 @@
 //! The receivers of findings as a configuration value: a list in YAML, or JSON in a flag.
 
 use serde::Deserialize;
+use yaml_serde::{Mapping, Value};
 
 use crate::yaml::parse_rules;
 use crate::{ConfigValueType, Secret};
@@ -46,6 +47,20 @@ impl ConfigValueType for Vec<ReceiverConfig> {
         yaml_serde::from_value(parse_rules(text, &[])?).ok()
     }
 
+    fn locate_mistake(text: &str) -> Option<String> {
+        let is_invalid = |entry: Value| yaml_serde::from_value::<ReceiverConfig>(entry).is_err();
+        let entries = parse_rules(text, &[])?;
+        let (number, entry) = (1..).zip(entries.as_sequence()?).find(|(_, entry)| is_invalid((*entry).clone()))?;
+        let mut fields = entry.as_mapping().into_iter().flatten();
+        let field = fields.find(|&(key, value)| is_invalid(Mapping::from_iter([(key.clone(), value.clone())]).into()));
+        // YAML reads a URL without `url:` as a field's name, so only a plain word is shown.
+        let is_word = |name: &&str| name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
+        Some(match field.and_then(|(key, _)| key.as_str()).filter(is_word) {
+            Some(name) => format!("see the field {name} of receiver number {number}"),
+            None => format!("see receiver number {number}"),
+        })
+    }
+
     fn to_text(&self) -> String {
         if self.is_empty() { String::new() } else { crate::secret::MASK.to_owned() }
     }
@@ -64,6 +79,23 @@ mod tests {
         assert_eq!([&receivers[0].name, &receivers[0].token_file, &receivers[0].ca_file], ["1", "a", "b"]);
         assert!(!format!("{receivers:?} {}", receivers.to_text()).contains("hidden"));
         assert_eq!(parse("[{name: chat, uri: x}]"), None);
+    }
+
+    #[test]
+    fn an_error_names_the_place_of_a_mistake_and_no_secret() {
+        let tell = |flag: &str| {
+            let mut values = crate::ConfiguredValues::new(crate::Limits::keys());
+            values.add_flags(crate::CommandLineFlags::parse(&[flag.to_owned()], &[]).unwrap()).unwrap();
+            crate::Limits::load(&mut values).unwrap_err().to_string()
+        };
+        for (flag, expected) in [
+            ("--findings.receivers=[{name: a}, {url: hidden, channel: ops}]", "the field channel of receiver number 2"),
+            ("--findings.receivers=[{name: a, 'http://chat/hidden'}]", "see receiver number 1"),
+            ("--findings.receivers=['http://chat/hidden']", "see receiver number 1"),
+            ("--findings.tenant-webhook-url-file=http://chat/hidden", "the file that findings.tenant-webhook-url-file"),
+        ] {
+            assert!(tell(flag).contains(expected) && !tell(flag).contains("hidden"), "{}", tell(flag));
+        }
     }
 
     #[test]

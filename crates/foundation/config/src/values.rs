@@ -51,6 +51,7 @@ impl std::fmt::Debug for Setting {
 }
 
 const FILE_SUFFIX: &str = "-file";
+const FLAG_ORIGIN: &str = "flag --";
 
 impl ConfiguredValues {
     /// Creates an empty set of values for these keys.
@@ -105,7 +106,7 @@ impl ConfiguredValues {
     pub fn add_flags(&mut self, flags: CommandLineFlags) -> Result<(), ConfigError> {
         let entries =
             flags.given.into_iter().map(|(path, text)| Entry { path, text, template: None, as_number: None }).collect();
-        self.add(entries, |key| format!("flag --{key}"), false)
+        self.add(entries, |key| format!("{FLAG_ORIGIN}{key}"), false)
     }
 
     pub(crate) fn add(
@@ -152,7 +153,11 @@ impl ConfiguredValues {
         let text = given.read()?;
         T::from_text(&text).ok_or_else(|| ConfigError::BadValue {
             key: key.to_owned(),
-            given: if T::SECRET || given.template.is_some() { "wrong".to_owned() } else { format!("{text:?}") },
+            given: match T::locate_mistake(&text) {
+                Some(place) => format!("wrong ({place})"),
+                None if T::SECRET || given.template.is_some() => "wrong".to_owned(),
+                None => format!("{text:?}"),
+            },
             origin: given.origin.clone(),
             expected: T::EXPECTED.to_owned(),
         })
@@ -161,6 +166,11 @@ impl ConfiguredValues {
     /// Whether a file or flag set the key.
     pub fn is_explicitly_set(&self, key: &str) -> bool {
         self.given.contains_key(key)
+    }
+
+    /// Whether a flag set the key.
+    pub fn is_set_by_flag(&self, key: &str) -> bool {
+        self.given.get(key).is_some_and(|given| given.origin.starts_with(FLAG_ORIGIN))
     }
 
     /// Returns two spellings of the value of `key`: as the user wrote it, and as YAML normalises the number, such as `1.10` and `1.1`.
@@ -187,8 +197,11 @@ impl Setting {
         if !self.in_file {
             return Ok(self.text.clone());
         }
-        let path = std::path::PathBuf::from(&self.text);
-        let text = read_text(&path).map_err(|source| ConfigError::ReadFile { path, source })?;
+        let text = read_text(Path::new(&self.text)).map_err(|source| ConfigError::ReadSecretFile {
+            key: self.name.clone(),
+            origin: self.origin.clone(),
+            source,
+        })?;
         Ok(crate::text_file::trim_blank_lines(&text).to_owned())
     }
 }

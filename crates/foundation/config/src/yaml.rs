@@ -93,7 +93,9 @@ impl Reader<'_> {
             Node::Scalar { value: Value::Number(number), .. } => (number.to_string(), None),
             Node::Scalar { written, .. } => (written.clone(), None),
         };
-        let text = self.environment.expand(&written).map_err(|error| self.expand_error(&path, &written, error))?;
+        // A key that is not known may be a mistyped secret.
+        let shown = if spec.is_none_or(|spec| spec.secret) { MASK } else { &written };
+        let text = self.environment.expand(&written).map_err(|error| self.expand_error(&path, shown, error))?;
         let template = (text != written).then_some(written);
         self.entries.push(Entry { path, text, template, as_number });
         Ok(())

@@ -181,7 +181,7 @@ fn mistakes_in_receivers_are_named() {
         ("[{name: a, url: 'a:9093'}]", "url is not a URL"),
         ("[{name: a, url: 'http://a', format: teams}]", "slack or alertmanager"),
         ("[{name: a, url: 'http://a', kinds: [leaks]}]", "not one of the kinds"),
-        ("[{name: a, url: 'http://a', token_file: missing}]", "cannot read missing"),
+        ("[{name: a, url: 'http://a', token_file: missing}]", "cannot read the file that token_file names"),
     ] {
         let mistakes = FindingsService::list_receiver_mistakes(&with_receivers(yaml));
         assert!(mistakes.len() == 1 && mistakes[0].contains(words), "{yaml}: {mistakes:?}");

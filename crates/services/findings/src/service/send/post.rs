@@ -90,9 +90,12 @@ impl Address {
     /// Reads the files of the credentials. Returns a request without a body, and its token.
     pub(super) fn prepare_request(&self, http: &SharedClient) -> Result<(RequestBuilder, String), String> {
         let Credentials { tenant, token_file, ca_file, cert_file, key_file } = &self.credentials;
-        let read = |path: &str| (!path.is_empty()).then(|| read_file(path)).transpose();
-        let trusted = read(ca_file)?;
-        let identity = [read(cert_file)?, read(key_file)?].into_iter().flatten().reduce(|cert, key| cert + "\n" + &key);
+        let read = |field: &str, path: &str| (!path.is_empty()).then(|| read_file(field, path)).transpose();
+        let trusted = read("ca_file", ca_file)?;
+        let identity = [read("cert_file", cert_file)?, read("key_file", key_file)?]
+            .into_iter()
+            .flatten()
+            .reduce(|cert, key| cert + "\n" + &key);
         let client = match [&trusted, &identity].map(|pem| pem.as_deref().map(str::as_bytes)) {
             [None, None] => http.open().cloned(),
             [trusted, identity] => {
@@ -102,7 +105,7 @@ impl Address {
             }
         };
         let mut request = client.map_err(describe_error)?.post(self.url.clone());
-        let token = read(token_file)?.unwrap_or_default().trim().to_owned();
+        let token = read("token_file", token_file)?.unwrap_or_default().trim().to_owned();
         if !token.is_empty() {
             request = request.bearer_auth(&token);
         }

@@ -121,7 +121,7 @@ impl Receiver {
             config.clone();
         let urls = match (url.is_empty(), url_file.is_empty()) {
             (false, true) => url.expose().to_owned(),
-            (true, false) => read_file(&url_file)?,
+            (true, false) => read_file("url_file", &url_file)?,
             _ => return Err("set either url or url_file".to_owned()),
         };
         let mut urls = parse_urls("url", &urls).map_err(|error| error.to_string())?;
@@ -165,8 +165,9 @@ pub(super) fn ends_with(url: &Url, path: &str) -> bool {
     url.path().trim_end_matches('/').ends_with(path)
 }
 
-pub(super) fn read_file(path: &str) -> Result<String, String> {
-    read_text(Path::new(path)).map_err(|error| format!("cannot read {path}: {error}"))
+/// The error has the field's name and not the path. Tenants see it, and the secret itself may be written there by mistake.
+pub(super) fn read_file(field: &str, path: &str) -> Result<String, String> {
+    read_text(Path::new(path)).map_err(|error| format!("cannot read the file that {field} names: {error}"))
 }
 
 /// URLs are separated by whitespace, or by a comma that is followed by a space or another URL.
