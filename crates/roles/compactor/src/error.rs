@@ -5,7 +5,7 @@ use flamelake_block::meta::Ulid;
 use flamelake_block::reader::ReadError;
 use flamelake_block::writer::WriteError;
 use flamelake_catalog::CatalogError;
-use flamelake_model::{ErrorCode, HasErrorCode, StatusError};
+use flamelake_model::{ErrorCode, HasErrorCode, StatusError, private};
 use flamelake_object_storage::StorageError;
 use flamelake_query_engine::ProfileSourceError;
 
@@ -37,7 +37,7 @@ pub enum MergeError {
     #[error("cannot write the merged block")]
     Write(#[from] WriteError),
     /// A file of the merged block cannot be uploaded.
-    #[error("cannot upload {key}, a file of the merged block")]
+    #[error("cannot upload {}, a file of the merged block", private(key, "an object"))]
     Upload {
         /// The key of the file.
         key: String,
@@ -101,7 +101,7 @@ pub(crate) enum ExclusionReason {
 #[derive(Debug, thiserror::Error)]
 pub enum ProfileDeletionError {
     /// One of the objects that record a delete's progress cannot be read or written.
-    #[error("cannot read or write {key}, which records the progress of a delete request")]
+    #[error("cannot read or write {}, which records the progress of a delete request", private(key, "an object"))]
     Storage {
         /// The key of the object.
         key: String,
@@ -110,7 +110,7 @@ pub enum ProfileDeletionError {
         source: StorageError,
     },
     /// One of the objects that record a delete's progress is corrupt.
-    #[error("the progress record of a delete request, {key}, is damaged: {reason}")]
+    #[error("the progress record of a delete request, {}, is damaged: {reason}", private(key, "a stored object"))]
     Damaged {
         /// The key of the object.
         key: String,

@@ -17,7 +17,6 @@ use flamelake_findings::FindingsService;
 use flamelake_object_storage::Bucket;
 use flamelake_recording_rules::RecordingRules;
 use flamelake_ring::{ClusterRole, EtcdUniqueNameRegistry};
-use flamelake_rpc::tls::ListenerTlsFiles;
 use flamelake_rpc::{AllowedHosts, PathPrefix, TenancyMode};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_vcs::{SourceCodeService, SourceCodeServiceDeps};
@@ -81,6 +80,7 @@ const SIZES_MIN: [(&str, ByteSize); 9] = [
 /// Returns the warnings, or the first reason why the settings cannot work. Requires a Tokio runtime, because it builds clients.
 pub(crate) fn check_settings(settings: &ServerSettings, values: &ConfiguredValues) -> anyhow::Result<Vec<String>> {
     Roles::parse(&settings.target, settings.has_peers())?;
+    crate::dependent_keys::check(settings, values)?;
     flamelake_telemetry::check_config(&settings.telemetry)?;
     let mut warnings = check_values(settings, values)?;
     let format = settings.catalog.format_max;
@@ -92,9 +92,10 @@ pub(crate) fn check_settings(settings: &ServerSettings, values: &ConfiguredValue
     check_storage(settings, values)?;
     warnings.extend(retention_size::check(settings, values)?);
     membership::check(settings)?;
-    check_internal_port(settings)?;
-    if settings.peers.tls.optional {
-        warnings.push("rpc.tls-optional leaves the internal port open: remove it when all members use TLS".to_owned());
+    if settings.peers.allow_insecure {
+        warnings.push(
+            "rpc.allow-insecure is no longer needed, because members authenticate each other: remove it".to_owned(),
+        );
     }
     check_clients(settings)?;
     settings.sign_on.validate(!settings.auth_tokens_file.is_empty())?;
@@ -158,6 +159,13 @@ fn check_values(settings: &ServerSettings, values: &ConfiguredValues) -> anyhow:
         if ABOVE_ZERO.contains(&key) && parse_duration(&text).is_some_and(|value| value.is_zero()) {
             bail!("{key} is 0 in {origin}, but must not be 0: set a value above 0, or leave the key out");
         }
+        // Later errors name these files by their paths, where the secret itself may be written by mistake.
+        if (key.ends_with("-key-path") || key == "auth.tokens-file")
+            && !text.is_empty()
+            && let Err(error) = std::fs::metadata(&text)
+        {
+            bail!("cannot read the file that {key} in {origin} names: {error}");
+        }
         if spec.kind == "decimal" && text.starts_with('-') {
             warnings.push(format!("{key} is {text} in {origin}, and should not be negative"));
         }
@@ -217,20 +225,6 @@ fn check_folder(settings: &ServerSettings) -> anyhow::Result<()> {
     let folder = std::path::Path::new(&settings.storage.filesystem.dir);
     let is_unexpanded = settings.storage.backend == "filesystem" && folder.starts_with("~") && !folder.exists();
     ensure!(!is_unexpanded, "storage.filesystem.dir begins with ~, which only a shell expands: write the whole path");
-    Ok(())
-}
-
-/// The internal port serves every tenant. If the public port requires tokens, the internal port must therefore require client certificates.
-fn check_internal_port(settings: &ServerSettings) -> anyhow::Result<()> {
-    let is_mutual = ListenerTlsFiles::for_internal_port(&settings.grpc_tls, &settings.peers.tls)?
-        .is_some_and(|files| files.requires_client_certificate());
-    let is_open = settings.has_peers() && !settings.auth_tokens_file.is_empty() && !is_mutual;
-    ensure!(
-        !is_open || settings.peers.allow_insecure,
-        "unsafe configuration: auth.tokens-file requires tokens, but the internal port (server.grpc-listen-port) serves every tenant's data without one. Set \
-         server.grpc-tls-client-auth=require without rpc.tls-optional, and give each Flamelake process a certificate (docs/security.md). If only Flamelake \
-         processes can reach that port, set rpc.allow-insecure=true instead"
-    );
     Ok(())
 }
 

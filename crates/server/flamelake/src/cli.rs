@@ -17,7 +17,9 @@ use crate::allocator::Arenas;
 use crate::build_kind::BUILD_KIND;
 use crate::config::ServerSettings;
 use crate::sql::Sql;
-use crate::{backup, check, help, memory, offline, server, server_for_files};
+use crate::{
+    backup, check, dependent_keys, error_details, help, listen_addresses, memory, offline, server, server_for_files,
+};
 
 /// Sorts the letters of a word, so that words with swapped letters compare equal.
 fn sorted_letters(word: &str) -> Vec<char> {
@@ -72,7 +74,7 @@ pub(crate) fn run(raw_arguments: &[OsString]) -> anyhow::Result<()> {
     if arguments.first().is_some_and(|first| first == "sql") {
         let sql = Sql::parse(&arguments[1..]).map_err(|error| ErrorWithExitCode::usage_error(format!("{error:#}")))?;
         let Some(sql) = sql else { return print_to_stdout(USAGE_OF_SQL) };
-        let (settings, _) = load(sql.flags()?)?;
+        let (settings, _) = load_for_command(sql.flags()?)?;
         return runtime(1)?.block_on(sql.run(&settings));
     }
     let mut flags = CommandLineFlags::parse(arguments, &ServerSettings::keys())?;
@@ -100,6 +102,7 @@ pub(crate) fn run(raw_arguments: &[OsString]) -> anyhow::Result<()> {
     if show_only {
         memory::derive(&mut settings, &values);
         crate::retention_size::derive(&mut settings, &values);
+        listen_addresses::derive(&mut settings, &values);
         return print_to_stdout(&render_config_as_yaml(&settings, &values, ConfigOutputMode::All));
     }
     if check_only.is_some() {
@@ -108,6 +111,7 @@ pub(crate) fn run(raw_arguments: &[OsString]) -> anyhow::Result<()> {
         }
         return print_to_stdout("the configuration is valid\n");
     }
+    flamelake_model::hide_private_details(error_details::log);
     let has_json_logs = settings.telemetry.has_json_logs();
     runtime(count_server_workers())?.block_on(server::run(settings, &values)).map_err(|error| {
         // Return the error to be printed as plain text, unless the server logs use JSON and are already set up.
@@ -121,21 +125,28 @@ pub(crate) fn run(raw_arguments: &[OsString]) -> anyhow::Result<()> {
 
 fn run_admin(words: &[&str], mut flags: CommandLineFlags) -> anyhow::Result<()> {
     let Some(command) = backup::Command::take(words, &mut flags)? else {
-        return runtime(1)?.block_on(offline::run(words, &load(flags)?.0));
+        return runtime(1)?.block_on(offline::run(words, &load_for_command(flags)?.0));
     };
     let place_flags = backup::take_place(&mut flags, &command)?;
     let mut place = place_flags
-        .map(load)
+        .map(load_for_command)
         .transpose()
         .context("invalid --backup.* flag (an error about storage.X here refers to your flag --backup.X)")?
         .map(|(place, _)| place);
-    let (mut server, values) = load(flags)?;
+    let (mut server, values) = load_for_command(flags)?;
     crate::retention_size::derive(&mut server, &values);
     // A company's object stores usually share one private CA. Its certificates are added to those of the machine, so a public endpoint works too.
     if let Some(place) = place.as_mut().filter(|place| place.storage.s3.tls_ca_path.is_empty()) {
         place.storage.s3.tls_ca_path.clone_from(&server.storage.s3.tls_ca_path);
     }
     runtime(1)?.block_on(backup::run(command, &server, place.as_ref()))
+}
+
+/// Loads the settings of a command that opens the storage without a server.
+fn load_for_command(flags: CommandLineFlags) -> anyhow::Result<(ServerSettings, ConfiguredValues)> {
+    let (settings, values) = load(flags)?;
+    dependent_keys::check_storage(&settings, &values)?;
+    Ok((settings, values))
 }
 
 /// Marks an error that is already in the server logs, so that it is not printed a second time.
@@ -152,6 +163,7 @@ pub(crate) fn load(mut flags: CommandLineFlags) -> Result<(ServerSettings, Confi
     let mut values = ConfiguredValues::new(ServerSettings::keys());
     // This flag is accepted for compatibility and has no effect, because variables are always expanded.
     let _ = flags.take_flag_value("config.expand-env");
+    listen_addresses::add_from_environment(&mut values)?;
     if let Some(file) = flags.take_flag_value("config.file") {
         values.add_file(&PathBuf::from(file), &EnvVariableSource::Process)?;
     }

@@ -51,7 +51,7 @@ limits:
 
 - `${VAR}` and `${VAR:default}` are replaced by environment variables. A variable that is not set and has no default is an error. Write `$${` for a plain `${`.
 - Durations are written as `1h30m`, `7d` or `500ms`, and sizes as `64MiB` (1024) or `64MB` (1000). Lists are separated by commas, or are YAML lists.
-- Unknown keys are errors. `--config.check` checks the configuration.
+- Unknown keys are errors, and so are keys that have no effect without another one, such as a bucket's name without `storage.backend`. `--config.check` checks the configuration.
 - `--config.show` prints the result without secrets. `/config?mode=diff` of a running server shows what differs from the defaults.
 
 ";
@@ -262,6 +262,8 @@ fn settings_that_cannot_work_are_refused_and_doubtful_ones_warned_of() {
     for (flag, expected) in [
         ("--storage.backend=s3", "storage.s3.bucket-name"),
         ("--storage.backend=azure", "storage.azure.container-name"),
+        ("--storage.s3.bucket-name=profiles", "set storage.backend=s3"),
+        ("--auth.tokens-file=flk_secret", "the file that auth.tokens-file in flag --auth.tokens-file names"),
         ("--storage.backend=disk", "use filesystem, s3"),
         ("--storage.filesystem.dir=Cargo.toml/data", "is a file"),
         ("--memory.limit=512", "for example 512MiB"),

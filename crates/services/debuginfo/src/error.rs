@@ -62,5 +62,5 @@ impl HasErrorCode for SymbolTableConversionError {
 
 /// The error for a stored object that is corrupt.
 pub(crate) fn damaged(key: &str, why: impl std::fmt::Display) -> StatusError {
-    StatusError::new(ErrorCode::DataLoss, format!("{key}: {why}"))
+    StatusError::damaged_object(key, why)
 }

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use flamelake_block::reader::ReadError;
-use flamelake_model::{ErrorCode, HasErrorCode, TenantId};
+use flamelake_model::{ErrorCode, HasErrorCode, TenantId, private};
 use flamelake_object_storage::StorageError;
 
 /// An error of the catalog. The message or its source names the tenant or the object.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum CatalogError {
     /// A stored commit or checkpoint of the catalog is invalid. The next load repairs the catalog.
-    #[error("catalog object {key} is invalid: {reason}")]
+    #[error("catalog object {} is invalid: {reason}", private(key, "of this tenant"))]
     Broken {
         /// Key of the object.
         key: String,
@@ -18,7 +18,10 @@ pub enum CatalogError {
         reason: String,
     },
     /// A newer version of Flamelake wrote the object.
-    #[error("catalog object {key} was written by a newer release ({reason}): upgrade Flamelake")]
+    #[error(
+        "catalog object {} was written by a newer release ({reason}): upgrade Flamelake",
+        private(key, "of this tenant")
+    )]
     Newer {
         /// Key of the object.
         key: String,

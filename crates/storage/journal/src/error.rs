@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flamelake_model::{ErrorCode, HasErrorCode};
+use flamelake_model::{ErrorCode, HasErrorCode, private};
 use flamelake_object_storage::StorageError;
 
 /// An error of the write-ahead log. Where it applies, the message names the log, file or object.
@@ -28,8 +28,9 @@ pub enum JournalError {
     },
     /// The disk is full or the quota is exhausted.
     #[error(
-        "no space left for the write-ahead log {log}: free some space, and pushes resume automatically; a single server with \
-         compactor.retention-size deletes its oldest profiles to make room for new ones, but not for the files of other programs"
+        "no space left for the write-ahead log {}: free some space, and pushes resume automatically; a single server with \
+         compactor.retention-size deletes its oldest profiles to make room for new ones, but not for the files of other programs",
+        private(log, "of the server")
     )]
     OutOfSpace {
         /// The name of the log as `<ingester>/<epoch>`, or the path of its file or folder.
@@ -46,7 +47,10 @@ pub enum JournalError {
         bytes_max: u64,
     },
     /// A write could not be made durable, so the current log (the epoch) accepts no more writes. The next push begins a new log.
-    #[error("writing to the write-ahead log {log} failed, so it accepts no more writes: {reason}")]
+    #[error(
+        "writing to the write-ahead log {log} failed, so it accepts no more writes: {}",
+        private(reason, "its storage has failed")
+    )]
     EpochEnded {
         /// Name of the log: `<ingester>/<epoch>`.
         log: String,
@@ -90,7 +94,7 @@ pub enum JournalError {
         reason: String,
     },
     /// Acknowledged log data cannot be read.
-    #[error("the file or object {place} of the write-ahead log is damaged at offset {offset}: {reason}")]
+    #[error("{} of the write-ahead log is damaged at offset {offset}: {reason}", private(format!("the file or object {place}"), "a part"))]
     Damaged {
         /// The damaged file or object.
         place: String,
@@ -124,7 +128,8 @@ pub enum JournalError {
     /// The object store contradicts itself. Creating a segment keeps failing because the object exists, while reading it keeps failing
     /// because it does not exist.
     #[error(
-        "the object store refuses to create {key} (\"already exists\"), but a read of the same object returns \"not found\". The object was probably written incompletely: delete it from the bucket (docs/runbooks/storage.md#flamelakebucketdown)"
+        "the object store refuses to create {} (\"already exists\"), but a read of the same object returns \"not found\". The object was probably written incompletely: delete it from the bucket (docs/runbooks/storage.md#flamelakebucketdown)",
+        private(key, "a part of the write-ahead log")
     )]
     Contradiction {
         /// Key of the object.
@@ -133,7 +138,7 @@ pub enum JournalError {
     /// An operation on a log file failed.
     #[error(
         "the write-ahead log {failure} {} (check the disk and the permissions of the log's folder)",
-        path.display()
+        private(path.display(), "a file")
     )]
     Io {
         /// The words that precede the path in the message, such as `cannot open`.

@@ -1,7 +1,7 @@
 //! Errors of the object store.
 
 use flamelake_config::ByteSize;
-use flamelake_model::{ErrorCode, HasErrorCode};
+use flamelake_model::{ErrorCode, HasErrorCode, private};
 
 use crate::failure::{Failure, RootCause};
 
@@ -12,14 +12,15 @@ const RETENTION_ADVICE: &str = "A single server with `compactor.retention-size` 
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
     /// There is no such object.
-    #[error("object {key} does not exist")]
+    #[error("{} does not exist", name_object(key))]
     NotFound {
         /// Key of the object.
         key: String,
     },
     /// The disk is full or the quota is exhausted.
     #[error(
-        "no space left for object {key}: the disk is full or its quota is used up; free some space, and writing resumes automatically. {RETENTION_ADVICE}"
+        "no space left for {}: the disk is full or its quota is used up; free some space, and writing resumes automatically. {RETENTION_ADVICE}",
+        name_object(key)
     )]
     OutOfSpace {
         /// Key of the object.
@@ -43,13 +44,13 @@ pub enum StorageError {
         free_bytes: u64,
     },
     /// The store cannot be used, because its configuration is wrong or it failed the startup probe.
-    #[error("the configured storage cannot be used: {reason}")]
+    #[error("the configured storage cannot be used: {}", private(reason, "the operator must correct its settings"))]
     Unusable {
         /// What is wrong and what to do.
         reason: String,
     },
     /// The request timed out. A write may or may not have taken effect.
-    #[error("the {operation} request for object {key} timed out after {timeout_ms} ms")]
+    #[error("the {operation} request for {} timed out after {timeout_ms} ms", name_object(key))]
     TimedOut {
         /// The operation, such as `get`.
         operation: &'static str,
@@ -61,7 +62,8 @@ pub enum StorageError {
     /// The service that chooses between concurrent writers of an object (`log.arbiter`) failed to make a decision. The write may or may not
     /// have taken effect.
     #[error(
-        "cannot confirm that object {key} was created, because a request to etcd, which coordinates writes to the bucket (`log.arbiter`), failed. If this persists, check that etcd is healthy and reachable"
+        "cannot confirm that {} was created, because a request to etcd, which coordinates writes to the bucket (`log.arbiter`), failed. If this persists, check that etcd is healthy and reachable",
+        name_object(key)
     )]
     Undecided {
         /// Key of the object.
@@ -80,7 +82,7 @@ pub enum StorageError {
         source: Box<dyn std::error::Error + Send + Sync>,
     },
     /// Any other failure. Whether a retry can succeed depends on the underlying error. A write may or may not have taken effect.
-    #[error("the {operation} request for object {key} failed")]
+    #[error("the {operation} request for {} failed", name_object(key))]
     Other {
         /// The operation, such as `get`.
         operation: &'static str,
@@ -117,6 +119,11 @@ impl StorageError {
             _ => None,
         }
     }
+}
+
+/// Clients see neither the key nor the causes that follow it, which have the bucket's address and name.
+fn name_object(key: &str) -> impl std::fmt::Display {
+    private(format!("object {key}"), "an object in the server's storage")
 }
 
 /// Returns the setting that works around an unsupported request, as advice for the operator. Returns `None` for other

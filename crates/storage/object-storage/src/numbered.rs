@@ -6,7 +6,7 @@ use std::future::ready;
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use flamelake_model::{ErrorCode, StatusError, TenantId};
+use flamelake_model::{StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -253,7 +253,7 @@ impl<T: Serialize + DeserializeOwned> VersionedTenantDocument<T> {
             Err(StorageError::NotFound { .. }) => return Ok(None),
             Err(error) => return Err(StatusError::from_error_with_code(&error)),
         };
-        let damaged = |why: String| StatusError::new(ErrorCode::DataLoss, format!("{key}: {why}"));
+        let damaged = |why: String| StatusError::damaged_object(&key, why);
         let state: StoredState<T> = serde_json::from_slice(&bytes).map_err(|error| damaged(error.to_string()))?;
         if state.format != FORMAT {
             return Err(damaged(format!(

@@ -5,6 +5,7 @@
 use std::fmt;
 
 use crate::excerpt::excerpt;
+use crate::private_details::{error_for_client, private, text_for_client};
 
 /// The sixteen error codes of gRPC and Connect, with their gRPC numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -121,19 +122,15 @@ impl StatusError {
         Self::new(ErrorCode::ResourceExhausted, message)
     }
 
-    /// Converts any error that has an error code, and appends the messages of its source errors.
+    /// Creates an error with the code `data_loss`, for the object `key` that cannot be decoded.
+    pub fn damaged_object(key: &str, why: impl fmt::Display) -> Self {
+        let text = text_for_client(format_args!("{}: {why}", private(key, "a stored object cannot be used")));
+        Self::new(ErrorCode::DataLoss, text)
+    }
+
+    /// Converts any error that has an error code, and appends the messages of its source errors. A server leaves out what is [`private`].
     pub fn from_error_with_code<E: HasErrorCode + std::error::Error>(error: &E) -> Self {
-        let mut message = error.to_string();
-        let mut source = error.source();
-        while let Some(cause) = source {
-            let text = cause.to_string();
-            if !message.ends_with(&text) {
-                message.push_str(": ");
-                message.push_str(&text);
-            }
-            source = cause.source();
-        }
-        Self::new(error.code(), message)
+        Self::new(error.code(), error_for_client(error))
     }
 }
 

@@ -74,6 +74,9 @@ async fn secrets_stand_in_no_log_page_metric_or_error() -> anyhow::Result<()> {
     let options = ServerOptions::new()
         .flag(&format!("config.file={}", config.display()))
         .flag("storage.backend=filesystem")
+        // These flags switch off the features of which the file has only the secrets.
+        .flags(["ring.etcd.endpoints=", "auth.oidc.issuer-url=", "self-profiling.push-url="])
+        .flag("tenant-settings.recording-rules.enabled=false")
         .flag("log.level=trace")
         .flag("storage.filesystem.dir=data")
         .env("CANARY_VARIABLE", &variable);

@@ -22,11 +22,15 @@ fn install(folder: &Path, authority: &TestCertificateAuthority, name: &str) -> a
     Ok(())
 }
 
+fn public_options(folder: &Path) -> ServerOptions {
+    let [ca, own, key] = FILES.map(|file| folder.join(file));
+    let certificate = format!("server.http-tls-cert-path={}", own.display());
+    ServerOptions::new().flag(&certificate).flag(&format!("server.http-tls-key-path={}", key.display())).https(&ca)
+}
+
 fn options(folder: &Path) -> ServerOptions {
     let [ca, own, key] = FILES.map(|file| folder.join(file).display().to_string());
     let flags = [
-        format!("server.http-tls-cert-path={own}"),
-        format!("server.http-tls-key-path={key}"),
         format!("server.grpc-tls-cert-path={own}"),
         format!("server.grpc-tls-key-path={key}"),
         format!("server.grpc-tls-client-ca={ca}"),
@@ -35,7 +39,7 @@ fn options(folder: &Path) -> ServerOptions {
         format!("rpc.tls-cert-path={own}"),
         format!("rpc.tls-key-path={key}"),
     ];
-    ServerOptions::new().flags(flags.iter().map(String::as_str)).https(&folder.join("ca.pem"))
+    public_options(folder).flags(flags.iter().map(String::as_str))
 }
 
 async fn sum(client: &Client) -> anyhow::Result<i64> {
@@ -98,7 +102,7 @@ async fn a_broken_certificate_changes_nothing_and_shows() -> anyhow::Result<()> 
     let Some(authority) = TestCertificateAuthority::new("a_broken_certificate") else { return Ok(()) };
     let folder = tempfile::tempdir()?;
     install(folder.path(), &authority, "first")?;
-    let server = Server::start(options(folder.path())).await?;
+    let server = Server::start(public_options(folder.path())).await?;
     let bad = async || {
         let text = server.client().get_text("/metrics").await?;
         anyhow::Ok(text.contains("flamelake_reloaded_file_good{file=\"tls-http\"} 0"))
@@ -136,8 +140,9 @@ async fn the_commands_speak_tls() -> anyhow::Result<()> {
     let both = folder.path().join("person.pem");
     std::fs::write(&both, [std::fs::read(own.certificate)?, std::fs::read(own.key)?].concat())?;
     let flags = [format!("server.http-tls-client-ca={}", folder.path().join("ca.pem").display())];
-    let options =
-        options(folder.path()).flags(flags.iter().map(String::as_str)).flag("server.http-tls-client-auth=request");
+    let options = public_options(folder.path())
+        .flags(flags.iter().map(String::as_str))
+        .flag("server.http-tls-client-auth=request");
     let server = Server::start(options).await?;
     let ca = folder.path().join("ca.pem");
     let run = |arguments: &[&Path]| -> anyhow::Result<(bool, String)> {

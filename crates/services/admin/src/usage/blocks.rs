@@ -8,10 +8,10 @@ use flamelake_block::reader::{BlockReader, PartitionDataToRead, ReadError};
 use flamelake_catalog::{CatalogState, CatalogStore};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{
-    DAY_MS, ErrorCode, HasErrorCode as _, ProfileId, StatusError, TenantId, TimestampMs, TimestampNs,
+    DAY_MS, ErrorCode, HasErrorCode as _, ProfileId, StatusError, TenantId, TimestampMs, TimestampNs, error_for_client,
 };
 use flamelake_object_storage::{Bucket, StorageError};
-use flamelake_runtime::{format_error_chain, yield_to_other_tasks};
+use flamelake_runtime::yield_to_other_tasks;
 use tracing::warn;
 
 use crate::changes::to_status;
@@ -102,7 +102,7 @@ impl BlockCounter<'_> {
                         Err(error) => {
                             return Err(StatusError::unavailable(format!(
                                 "cannot count the profiles of {tenant} for its usage report: {}",
-                                format_error_chain(&error)
+                                error_for_client(&error)
                             )));
                         }
                     }

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use flamelake_block::meta::BlockMeta;
 use flamelake_catalog::{CatalogState, CatalogStore};
-use flamelake_model::{DAY_MS, StatusError, TenantId, TenantLife, TimestampMs};
+use flamelake_model::{DAY_MS, StatusError, TenantId, TenantLife, TimestampMs, error_for_client};
 use flamelake_object_storage::Bucket;
-use flamelake_runtime::{boxed, format_error_chain};
+use flamelake_runtime::boxed;
 
 use super::blocks::{BlockCounter, days_of, list_blocks_of_day, read_ids};
 use super::statement::{DayUsage, Month, Statement, to_date};
@@ -52,7 +52,7 @@ impl RestoreBillingExempter {
             let failed = |error| {
                 StatusError::unavailable(format!(
                     "cannot count the profiles of a restored block: {}",
-                    format_error_chain(&error)
+                    error_for_client(&error)
                 ))
             };
             let mut gained = read_ids(source_bucket, source_tenant, block, times).await.map_err(failed)?;

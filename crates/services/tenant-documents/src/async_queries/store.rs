@@ -6,7 +6,7 @@ use std::fmt;
 use std::time::Duration;
 
 use flamelake_api::querier::v1;
-use flamelake_model::{ErrorCode, PossiblyIncompleteAnswer, StatusError, TenantId};
+use flamelake_model::{PossiblyIncompleteAnswer, StatusError, TenantId};
 use flamelake_object_storage::{Bucket, StorageError, StoredObjectMetadata};
 use flamelake_runtime::clock::SharedClock;
 use prost::Message as _;
@@ -243,7 +243,7 @@ fn check_format(key: &str, format: u32) -> Result<(), StatusError> {
 }
 
 fn damaged(key: &str, why: &dyn fmt::Display) -> StatusError {
-    StatusError::new(ErrorCode::DataLoss, format!("{key}: {why}"))
+    StatusError::damaged_object(key, why)
 }
 
 fn status(error: StorageError) -> StatusError {

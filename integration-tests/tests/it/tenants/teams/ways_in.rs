@@ -205,7 +205,6 @@ async fn ended_namespaces_do_not_count_after_a_restart() -> anyhow::Result<()> {
         "target=distributor,ingester,querier,store-gateway".to_owned(),
         format!("ring.etcd.endpoints={}", etcd.endpoint()),
         "ring.instance-addr=127.0.0.1".to_owned(),
-        "rpc.allow-insecure=true".to_owned(),
     ]);
     platform.server.restart().await?;
     push(&platform.client("agent", ""), &request(&[("shop", 1), ("bank", 1)], now_ns())).await??;
@@ -230,8 +229,11 @@ async fn agents_with_a_wrong_token_are_listed_and_can_fire_the_alert() -> anyhow
 
 #[tokio::test]
 async fn nothing_is_split_without_the_limit_or_without_tenants() -> anyhow::Result<()> {
-    let label = "distributor.tenant-from-label=namespace";
-    for options in [ServerOptions::new().multitenant(), ServerOptions::new().flag(label)] {
+    // As a default, the limit is refused without multi-tenancy.
+    let limits = tempfile::NamedTempFile::new()?;
+    std::fs::write(&limits, "overrides: {anonymous: {tenant_from_label: namespace}}")?;
+    let label = format!("runtime-config.file={}", limits.path().display());
+    for options in [ServerOptions::new().multitenant(), ServerOptions::new().flag(&label)] {
         let server = Server::start(options).await?;
         push(&server.tenant("pods"), &request(&[("shop", 1), ("a/b", 2)], now_ns())).await??;
         ensure!(total(&server.tenant("pods")).await? == 3);
