@@ -70,6 +70,9 @@ pub trait TenantAndTokenDirectory: Debug + Send + Sync {
     /// Returns a number that tells the current tenant with this name apart from earlier, removed tenants with the same name. Returns `None`
     /// if the tenant's data is being erased or has been erased, and the name has not been reused.
     fn find_life(&self, tenant: &TenantId) -> Option<u64>;
+    /// Returns the tenants that the token or line with this fingerprint has lost: it had them when they were erased, and their names are in
+    /// use again.
+    fn list_lost_tenants(&self, fingerprint: &str) -> Vec<TenantId>;
     /// Returns a value that changes whenever a tenant does.
     fn current_version(&self) -> Option<u64>;
     /// Records the use of a token or a refused request, for display in the admin API.

@@ -16,14 +16,17 @@ impl GroupPatterns {
         Self(lines)
     }
 
-    /// Returns what the first matching line grants to a group. The result never has a pattern, whatever the group is called.
-    pub(crate) fn find_grant(&self, group: &str) -> Option<TokenGrant> {
-        let (own_part, grant) = self.0.iter().find_map(|(pattern, grant)| Some((pattern.capture(group)?, grant)))?;
-        let TenantScope::Some { names, patterns } = &grant.tenants else { return Some(grant.clone()) };
+    /// Returns the pattern of the first matching line, and what that line grants to a group. The grant never has a pattern, whatever the
+    /// group is called.
+    pub(crate) fn find_grant(&self, group: &str) -> Option<(&NamePattern, TokenGrant)> {
+        let (groups, own_part, grant) =
+            self.0.iter().find_map(|(groups, grant)| Some((groups, groups.capture(group)?, grant)))?;
+        let TenantScope::Some { names, patterns, .. } = &grant.tenants else { return Some((groups, grant.clone())) };
         let mut names = names.clone();
         for pattern in patterns {
             names.push(TenantId::parse(&pattern.fill(own_part)).ok()?);
         }
-        Some(TokenGrant { tenants: TenantScope::Some { names, patterns: Vec::new() }, rights: grant.rights })
+        let tenants = TenantScope::Some { names, patterns: Vec::new(), lost: Vec::new() };
+        Some((groups, TokenGrant { tenants, rights: grant.rights }))
     }
 }

@@ -13,13 +13,13 @@ use http::{HeaderMap, HeaderValue, Request, header};
 use prometheus::{IntCounterVec, Registry};
 
 use self::scope::{
-    check_operator_scope, check_scope, check_single_tenant, describe_choices, find_own_tenants, name_caller,
-    tenant_header, to_header,
+    check_has_tenants, check_operator_scope, check_scope, check_single_tenant, describe_choices, find_own_tenants,
+    name_caller, refuse_ignored_tenant, tenant_header, to_header,
 };
 use crate::open_tenants::{CallerScopes, OpenTenants, ask_for_one_tenant, parse_patterns};
 use crate::session::SESSION_PREFIX;
 use crate::tenant::{has_conflicting_tenant_headers, unauthenticated};
-use crate::tokens::{Identity, looks_like_token};
+use crate::tokens::{Identity, IdentitySource, looks_like_token, to_fingerprint, to_token_id};
 use crate::{
     AccessAttempt, AccessRight, ExpiringCookieCipher, PushPermit, StoredToken, TENANT_HEADER, TenancyMode,
     TenantAndTokenDirectory, TenantList, TenantRemovalDetector, TenantScope, TokenCreatorKind, TokensFile,
@@ -49,7 +49,7 @@ pub enum RequiredAccess {
 /// configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TokenlessAdminAccess {
-    /// Only programs on this machine that connect through the loopback interface.
+    /// Only the server's user and root, through the loopback interface of this machine.
     Local,
     /// Everybody who reaches the port.
     Everybody,
@@ -62,7 +62,7 @@ pub struct AccessGuard {
     tokens: Option<Arc<TokensFile>>,
     access: fn(&str) -> RequiredAccess,
     operators: TokenlessAdminAccess,
-    /// Whether this is the admin port, which only operators can reach.
+    /// Whether this is the admin port, whose metrics name all tenants.
     is_admin_port: bool,
     refused: IntCounterVec,
     /// Decrypts and checks the sessions of signed-in users. `None` if single sign-on is disabled.
@@ -76,7 +76,8 @@ pub trait RequestTransportInfo {
     /// Whether a route matches the path.
     fn is_routed(&self) -> bool;
 
-    /// Succeeds if the request comes directly from a program on this machine. Otherwise returns the reason, worded for the client.
+    /// Succeeds if the request comes directly from the server's user or root on this machine. Otherwise returns the reason, worded for the
+    /// client.
     fn check_local(&self) -> Result<(), &'static str>;
 
     /// The client's address, for display.
@@ -142,6 +143,15 @@ impl CallerIdentity {
 }
 
 impl RequiredAccess {
+    /// Whether a server without tokens admits only operators.
+    fn is_for_operators(self) -> bool {
+        match self {
+            Self::Needs(right) => right.is_operator_only(),
+            Self::Operator | Self::TenantAdmin => true,
+            Self::Open | Self::AnyToken | Self::Account => false,
+        }
+    }
+
     /// Returns the permission for which the tenants of a pattern are checked. Returns `None` if the path has no use for patterns.
     fn right_for_patterns(self) -> Option<AccessRight> {
         match self {
@@ -202,9 +212,18 @@ impl AccessGuard {
         Self { tenant_list: Some(tenant_list), ..self }
     }
 
-    /// Adapts the guard to the admin port. Without tokens, every caller there counts as an operator. The metrics there show all tenants.
-    pub fn for_admin_port(self) -> Self {
-        Self { operators: TokenlessAdminAccess::Everybody, is_admin_port: true, ..self }
+    /// Adapts the guard to the admin port, whose metrics show all tenants. Without tokens, `access_without_tokens` says what its paths
+    /// require.
+    pub fn for_admin_port(self, access_without_tokens: fn(&str) -> RequiredAccess) -> Self {
+        let access = if self.tokens.is_some() { self.access } else { access_without_tokens };
+        Self { access, is_admin_port: true, ..self }
+    }
+
+    /// Whether [`admit`](Self::admit) needs to know which user of this machine has sent a request. `shows_tenants` says whether the response
+    /// depends on the [`VisibleTenants`].
+    pub fn depends_on_local_user(&self, path: &str, shows_tenants: bool) -> bool {
+        let has_local_operators = self.tokens.is_none() && self.operators == TokenlessAdminAccess::Local;
+        has_local_operators && ((self.access)(path).is_for_operators() || (shows_tenants && !self.is_admin_port))
     }
 
     /// Whether users can sign in through single sign-on.
@@ -232,6 +251,12 @@ impl AccessGuard {
             )),
             Some(_) => self.admit_by_token(tenancy, required, request.headers()),
             None => self.admit_without_token(tenancy, required, request.headers(), transport),
+        };
+        let admitted = match tenancy {
+            TenancyMode::Single => {
+                admitted.and_then(|caller| refuse_ignored_tenant(required, request).map(|()| caller))
+            }
+            TenancyMode::Multi => admitted,
         };
         let admitted = match self.gate.as_deref().filter(|_| required != RequiredAccess::Open) {
             Some(gate) => {
@@ -318,6 +343,14 @@ impl AccessGuard {
         ((self.access)(request.uri().path()), self.find_name(request.headers()))
     }
 
+    /// Returns what tells a request's token from others of the same name, for the audit log: where it is defined, and its id. The source is
+    /// empty unless the token is valid. The id is empty for a signed-in user, and for an unknown token, which may be a mistyped secret.
+    pub fn find_token_source_and_id(&self, headers: &HeaderMap) -> (&'static str, String) {
+        let source = self.identify(headers, RequiredAccess::AnyToken).map_or("", |identity| identity.source.name());
+        let known = credentials::token(headers).ok().filter(|token| self.find_former_name(token).is_some());
+        (source, known.map(|token| to_token_id(&hash_token(&token))).unwrap_or_default())
+    }
+
     /// Whether the client has put a token into the tenant header by mistake. Such a token must never become a tenant name, because tenant
     /// names appear in messages, metrics and paths.
     ///
@@ -394,11 +427,12 @@ impl AccessGuard {
         valid.or_else(|| self.find_former_name(&credentials::token(headers).ok()?))
     }
 
-    /// Returns the name of a token that may no longer be valid. It looks among the tokens that were deleted from the tokens file, and then
-    /// among those that the admin API has stored, including revoked and expired ones.
+    /// Returns the name of a token that may no longer be valid. It looks among the present and deleted lines of the tokens file, and then
+    /// among the tokens that the admin API has stored, including revoked and expired ones.
     fn find_former_name(&self, token: &[u8]) -> Option<Arc<str>> {
-        let deleted = self.tokens.as_ref()?.find_deleted(token);
-        deleted.or_else(|| Some(self.find_stored(token)?.name))
+        let file = self.tokens.as_ref()?;
+        let in_file = file.find(token).map(|identity| identity.name).or_else(|| file.find_deleted(token));
+        in_file.or_else(|| Some(self.find_stored(token)?.name))
     }
 
     fn find_stored(&self, token: &[u8]) -> Option<StoredToken> {
@@ -419,7 +453,8 @@ impl AccessGuard {
         {
             return Some(Ok(identity));
         }
-        Some(grant.map(|grant| Identity { grant, name, is_exact: true }))
+        let source = if author == TokenCreatorKind::Customer { IdentitySource::Customer } else { IdentitySource::Api };
+        Some(grant.map(|grant| Identity { grant, name, is_exact: true, source }))
     }
 
     /// Removes the token and the session from an admitted request, so that no handler can log them. A server without tokens leaves the
@@ -522,6 +557,8 @@ impl AccessGuard {
         };
         let expired = || unauthenticated("the session has expired: sign in again");
         let tokens = self.tokens.as_ref().ok_or_else(unknown)?;
+        let list_lost =
+            |holder: &str| self.gate.as_ref().map(|gate| gate.list_lost_tenants(holder)).unwrap_or_default();
         let user = |text: &str| self.sign_on.as_ref().and_then(|seal| seal.open_session(text));
         let user = match credentials::session(headers).filter(|_| !headers.contains_key(header::AUTHORIZATION)) {
             Some(session) => user(session).ok_or_else(expired)?,
@@ -530,7 +567,11 @@ impl AccessGuard {
                 match std::str::from_utf8(&token).ok().and_then(user) {
                     Some(user) => user,
                     None if token.starts_with(SESSION_PREFIX.as_bytes()) => return Err(expired()),
-                    None => return self.find_token(tokens, &token).ok_or_else(unknown)?,
+                    None => {
+                        let mut identity = self.find_token(tokens, &token).ok_or_else(unknown)??;
+                        identity.grant.tenants.lose(list_lost(&to_fingerprint(&hash_token(&token))));
+                        return check_has_tenants(identity);
+                    }
                 }
             }
         };
@@ -544,7 +585,7 @@ impl AccessGuard {
                 user.name
             ))
         };
-        tokens.identify_user(&user, needed).ok_or_else(none)
+        check_has_tenants(tokens.identify_user(&user, needed, list_lost).ok_or_else(none)?)
     }
 
     /// Checks a request on a port that requires no tokens. Administrative requests, such as deletes, are admitted only from operators. All
@@ -556,17 +597,12 @@ impl AccessGuard {
         headers: &HeaderMap,
         transport: &impl RequestTransportInfo,
     ) -> Result<CallerIdentity, StatusError> {
-        let is_for_operators = match required {
-            RequiredAccess::Needs(right) => right.is_operator_only(),
-            RequiredAccess::Operator | RequiredAccess::TenantAdmin => true,
-            RequiredAccess::Open | RequiredAccess::AnyToken | RequiredAccess::Account => false,
-        };
         // An unknown path has no handler to protect, so let the router answer 404.
-        if is_for_operators && transport.is_routed() {
+        if required.is_for_operators() && transport.is_routed() {
             self.check_operator(transport).map_err(|reason| {
                 denied(format!(
-                    "{reason}, and without tokens only this machine may operate the server: call http://127.0.0.1 there, or the admin port \
-                     (server.admin-listen-port), or set auth.tokens-file or auth.open-admin"
+                    "{reason}, and without tokens only the server's own user and root may operate it: call http://127.0.0.1 on its machine as one \
+                     of them, for example with sudo, docker exec or kubectl port-forward, or set auth.tokens-file"
                 ))
             })?;
         }

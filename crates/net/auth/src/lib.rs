@@ -35,5 +35,6 @@ pub use sign_on::{CallbackParams, LoginParams, SingleSignOnService};
 pub use tenant::{RequestTenants, TENANT_HEADER, TENANT_PATTERN_HEADER, TenancyMode};
 pub use tokens::{
     NewToken, TokensFile, TokensFileEntry, TokensFileError, generate_datadog_token, generate_token, hash_token,
+    to_fingerprint, to_token_id,
 };
 pub use visible_tenants::VisibleTenants;

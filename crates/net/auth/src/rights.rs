@@ -80,6 +80,8 @@ pub enum TenantScope {
         names: Vec<TenantId>,
         /// Patterns for further tenants.
         patterns: Vec<NamePattern>,
+        /// Names that now belong to other customers. They are not in `names`, and the patterns do not apply to them.
+        lost: Vec<TenantId>,
     },
 }
 
@@ -94,17 +96,39 @@ impl TenantScope {
                 "invalid tenants {text:?}: {error}; use comma-separated tenant ids and patterns, or * for all tenants"
             )
         })?;
-        Ok(Self::Some { names, patterns })
+        Ok(Self::Some { names, patterns, lost: Vec::new() })
     }
 
     /// Whether the scope includes `tenant`.
     pub fn allows(&self, tenant: &TenantId) -> bool {
         match self {
             Self::All => true,
-            Self::Some { names, patterns } => {
-                names.contains(tenant) || patterns.iter().any(|pattern| pattern.matches(tenant.as_str()))
+            Self::Some { names, patterns, lost } => {
+                let matches = || patterns.iter().any(|pattern| pattern.matches(tenant.as_str()));
+                names.contains(tenant) || (matches() && !lost.contains(tenant))
             }
         }
+    }
+
+    /// Takes away tenants whose names now belong to other customers. An operator's scope stays whole.
+    pub(crate) fn lose(&mut self, tenants: Vec<TenantId>) {
+        if let Self::Some { names, lost, .. } = self {
+            names.retain(|name| !tenants.contains(name));
+            lost.extend(tenants);
+        }
+    }
+
+    /// The tenants that [`lose`](Self::lose) has taken away.
+    pub(crate) fn lost(&self) -> &[TenantId] {
+        match self {
+            Self::Some { lost, .. } => lost,
+            Self::All => &[],
+        }
+    }
+
+    /// Whether the scope has lost all its tenants.
+    pub(crate) fn is_empty(&self) -> bool {
+        matches!(self, Self::Some { names, patterns, .. } if names.is_empty() && patterns.is_empty())
     }
 
     /// Whether the scope has a pattern.
@@ -115,7 +139,7 @@ impl TenantScope {
     /// Returns a warning for each name that was probably meant as a pattern, and each pattern that was meant as a regular expression.
     pub fn list_warnings(&self) -> Vec<String> {
         match self {
-            Self::Some { names, patterns } => {
+            Self::Some { names, patterns, .. } => {
                 let of_names = names.iter().filter_map(TenantSelector::warn_of_star);
                 of_names.chain(patterns.iter().filter_map(NamePattern::warn_of_regex)).collect()
             }
@@ -134,7 +158,7 @@ impl TenantScope {
 
 impl fmt::Display for TenantScope {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self::Some { names, patterns } = self else { return f.write_str("*") };
+        let Self::Some { names, patterns, .. } = self else { return f.write_str("*") };
         let all = names.iter().map(ToString::to_string).chain(patterns.iter().map(ToString::to_string));
         f.write_str(&all.collect::<Vec<_>>().join(","))
     }
@@ -165,13 +189,18 @@ impl TokenGrant {
 
     /// Returns the union of the tenants and of the permissions of both grants.
     pub(crate) fn union(self, other: Self) -> Self {
+        let mut lost = [self.tenants.lost(), other.tenants.lost()].concat();
+        lost.retain(|tenant| !self.tenants.allows(tenant) && !other.tenants.allows(tenant));
         let tenants = match (self.tenants, other.tenants) {
-            (TenantScope::Some { mut names, mut patterns }, TenantScope::Some { names: more, patterns: further }) => {
+            (
+                TenantScope::Some { mut names, mut patterns, .. },
+                TenantScope::Some { names: more, patterns: further, .. },
+            ) => {
                 names.extend(more);
                 names.sort();
                 names.dedup();
                 patterns.extend(further);
-                TenantScope::Some { names, patterns }
+                TenantScope::Some { names, patterns, lost }
             }
             _ => TenantScope::All,
         };

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use aws_lc_rs::digest;
 use aws_lc_rs::rand::{SecureRandom as _, SystemRandom};
 use flamelake_config::{Secret, read_text};
-use flamelake_model::{ErrorCode, HasErrorCode, NamePattern};
+use flamelake_model::{ErrorCode, HasErrorCode, NamePattern, TenantId};
 use parking_lot::RwLock;
 
 use crate::group_patterns::GroupPatterns;
@@ -22,6 +22,7 @@ const FILE_BYTES_MAX: u64 = 16 << 20;
 /// The prefix of generated access tokens. It makes them recognisable, for example to secret scanners.
 const PREFIX: &str = "flk_";
 const DELETED_MAX: usize = 10_000;
+const TOKEN_ID_DIGITS: usize = 20;
 const TOKEN_RANDOM_BYTES: usize = 32;
 /// The prefix of a line in the tokens file that grants exactly the permissions that it names. A line without it has the older format, from
 /// before the permissions `write-settings` and `delete` existed. On such a line, `query` implies `write-settings`, and `admin` implies
@@ -41,6 +42,18 @@ enum Holder {
     Token(Hash),
     Group(String),
     Groups(NamePattern),
+}
+
+impl Holder {
+    /// Identifies the line with the name `name` in stored records. The next customer of a tenant may have a group of the same name, so the
+    /// operator grants a group access again by renaming its line.
+    fn to_fingerprint(&self, name: &str) -> String {
+        match self {
+            Self::Token(hash) => to_fingerprint(&hex::encode(hash)),
+            Self::Group(group) => hash_token(format!("{GROUP_PREFIX}{} {name}", escape_group(group)).as_bytes()),
+            Self::Groups(pattern) => hash_token(format!("{GROUPS_PREFIX}{pattern}").as_bytes()),
+        }
+    }
 }
 
 /// Why a tokens file is rejected. An error identifies a line by its number and never quotes the token or hash.
@@ -92,6 +105,29 @@ pub(crate) struct Identity {
     /// The name shown in audit logs.
     pub(crate) name: Arc<str>,
     pub(crate) is_exact: bool,
+    pub(crate) source: IdentitySource,
+}
+
+/// Where an identity is defined. Customers choose the names of their tokens, so a name alone does not tell who has called.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum IdentitySource {
+    File,
+    /// An operator has created the token through the admin API.
+    Api,
+    /// A customer has created the token through the admin API.
+    Customer,
+    SignOn,
+}
+
+impl IdentitySource {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::File => "file",
+            Self::Api => "api",
+            Self::Customer => "customer",
+            Self::SignOn => "sign-on",
+        }
+    }
 }
 
 impl Identity {
@@ -193,6 +229,22 @@ impl TokensFile {
         tokens
     }
 
+    /// Returns the fingerprint of each line that has `tenant` among its tenants, and these tenants. For a line `groups:`, they are only
+    /// `tenant`, because its pattern gives each group a single tenant.
+    pub fn list_lines_for(&self, tenant: &TenantId) -> Vec<(String, TenantScope)> {
+        let grants = Arc::clone(&self.state.read().grants);
+        let describe = |(holder, identity): (&Holder, &Identity)| {
+            let tenants = match (holder, &identity.grant.tenants) {
+                (Holder::Groups(_), TenantScope::Some { .. }) => {
+                    TenantScope::Some { names: vec![tenant.clone()], patterns: Vec::new(), lost: Vec::new() }
+                }
+                (_, tenants) => tenants.clone(),
+            };
+            (holder.to_fingerprint(&identity.name), tenants)
+        };
+        grants.iter().filter(|(_, identity)| identity.grant.tenants.allows(tenant)).map(describe).collect()
+    }
+
     /// Returns a warning for each name or pattern that probably applies to other tenants or groups than its author has meant.
     pub fn list_warnings(&self) -> Vec<String> {
         let grants = Arc::clone(&self.state.read().grants);
@@ -233,23 +285,42 @@ impl TokensFile {
         groups
     }
 
-    /// Returns what a group may do. Its own line wins over a pattern.
+    /// Returns what a group may do according to the file.
     pub(crate) fn find_group_grant(&self, group: &str) -> Option<TokenGrant> {
+        self.find_group_line(group).map(|(_, grant)| grant)
+    }
+
+    /// Returns the fingerprint of a group's line, and what it grants. The group's own line wins over a pattern.
+    fn find_group_line(&self, group: &str) -> Option<(String, TokenGrant)> {
         let state = self.state.read();
-        let own = state.grants.get(&Holder::Group(group.to_owned())).map(|identity| identity.grant.clone());
-        own.or_else(|| state.group_patterns.find_grant(group))
+        if let Some((holder, own)) = state.grants.get_key_value(&Holder::Group(group.to_owned())) {
+            return Some((holder.to_fingerprint(&own.name), own.grant.clone()));
+        }
+        let (groups, grant) = state.group_patterns.find_grant(group)?;
+        Some((Holder::Groups(groups.clone()).to_fingerprint(""), grant))
     }
 
     /// Returns the identity of a signed-in user, with the combined permissions and tenants of their groups. If some groups have the
     /// `needed` permission, only those groups are combined. For example, a user may delete in tenant A through one group and only read
     /// tenant B through another. Combining both would allow deletes in B.
-    pub(crate) fn identify_user(&self, user: &SignedInUser, needed: Option<AccessRight>) -> Option<Identity> {
-        let mut grants = Vec::from_iter(user.groups.iter().filter_map(|group| self.find_group_grant(group)));
+    ///
+    /// `list_lost` returns the tenants that a line has lost, by the line's fingerprint.
+    pub(crate) fn identify_user(
+        &self,
+        user: &SignedInUser,
+        needed: Option<AccessRight>,
+        list_lost: impl Fn(&str) -> Vec<TenantId>,
+    ) -> Option<Identity> {
+        let mut grants = Vec::new();
+        for (line, mut grant) in user.groups.iter().filter_map(|group| self.find_group_line(group)) {
+            grant.tenants.lose(list_lost(&line));
+            grants.push(grant);
+        }
         if let Some(right) = needed.filter(|right| grants.iter().any(|grant| grant.rights.has(*right))) {
             grants.retain(|grant| grant.rights.has(right));
         }
         let all = grants.into_iter().reduce(TokenGrant::union)?;
-        Some(Identity { grant: all, name: user.name.as_str().into(), is_exact: true })
+        Some(Identity { grant: all, name: user.name.as_str().into(), is_exact: true, source: IdentitySource::SignOn })
     }
 }
 
@@ -268,6 +339,17 @@ pub(crate) fn looks_like_token(text: &[u8]) -> bool {
 /// The SHA-256 of a token, in hexadecimal digits.
 pub fn hash_token(token: &[u8]) -> String {
     hex::encode(hash(token))
+}
+
+/// Identifies a token in stored records, by its hexadecimal SHA-256. That is hashed again, so that the hashes from the tokens file are never
+/// written to the bucket.
+pub fn to_fingerprint(sha256: &str) -> String {
+    hash_token(sha256.as_bytes())
+}
+
+/// Identifies a token in audit lines and lists, by the beginning of its fingerprint.
+pub fn to_token_id(sha256: &str) -> String {
+    to_fingerprint(sha256)[..TOKEN_ID_DIGITS].to_owned()
 }
 
 fn hash(token: &[u8]) -> Hash {
@@ -304,22 +386,26 @@ fn parse_line(line: &str) -> Result<(Holder, Identity), String> {
         );
     };
     let name: Arc<str> = words.collect::<Vec<_>>().join(" ").into();
+    let source = IdentitySource::File;
     if let Some(group) = digits.strip_prefix(GROUP_PREFIX) {
         let grant = TokenGrant::parse(tenants, rights)?;
-        return Ok((Holder::Group(unescape_group(group)), Identity { grant, name, is_exact: true }));
+        return Ok((Holder::Group(unescape_group(group)), Identity { grant, name, is_exact: true, source }));
     }
     if let Some(groups) = digits.strip_prefix(GROUPS_PREFIX) {
         let pattern = NamePattern::parse(&unescape_group(groups)).map_err(|error| error.to_string())?;
         // Each group gets one tenant for each pattern of this line, so every permission is allowed.
         let grant = TokenGrant { tenants: TenantScope::parse(tenants)?, rights: AccessRights::parse(rights)? };
-        return Ok((Holder::Groups(pattern), Identity { grant, name, is_exact: true }));
+        return Ok((Holder::Groups(pattern), Identity { grant, name, is_exact: true, source }));
     }
     let mut hash = [0; 32];
     let exact = digits.strip_prefix(EXACT_PREFIX);
     hex::decode_to_slice(exact.unwrap_or(digits), &mut hash).map_err(|_| {
         "the first word is not a SHA-256 in 64 hexadecimal digits; never put the token itself here".to_owned()
     })?;
-    Ok((Holder::Token(hash), Identity { grant: TokenGrant::parse(tenants, rights)?, name, is_exact: exact.is_some() }))
+    Ok((
+        Holder::Token(hash),
+        Identity { grant: TokenGrant::parse(tenants, rights)?, name, is_exact: exact.is_some(), source },
+    ))
 }
 
 /// Decodes a group name. A space in it is written as `%20`, because spaces separate the fields of a line.
@@ -367,8 +453,6 @@ fn draw_token<const BYTES: usize>(prefix: &str, grant: &TokenGrant, name: &str) 
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::TenantId;
-
     use super::*;
 
     /// SHA-256 of `abc`.
@@ -415,8 +499,11 @@ mod tests {
         let groups = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
         assert_eq!(tokens.groups(), groups(&["/b", "ops", "team a"]));
         let may = |names: &[&str], needed| {
-            let identity =
-                tokens.identify_user(&SignedInUser { name: "ann".to_owned(), groups: groups(names) }, needed)?;
+            let identity = tokens.identify_user(
+                &SignedInUser { name: "ann".to_owned(), groups: groups(names) },
+                needed,
+                |_| Vec::new(),
+            )?;
             Some(format!("{} {}", identity.grant.tenants, identity.grant.rights))
         };
         assert_eq!(may(&["team a", "/b"], Some(AccessRight::Query)).unwrap(), "a,b,c query,delete");
@@ -426,6 +513,34 @@ mod tests {
         assert_eq!(may(&["team a", "ops"], None).unwrap(), "* query,admin");
         assert_eq!(may(&["team a"], Some(AccessRight::Push)).unwrap(), "a query");
         assert_eq!(may(&["x"], None), None);
+    }
+
+    #[test]
+    fn groups_lose_an_erased_tenant_until_they_get_a_new_line() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let lines = "group:acme ns-acme,b query\ngroups:~team-* ~ns-* query\ngroup:wide ~ns-* query\n";
+        std::fs::write(&file, lines).unwrap();
+        let tokens = TokensFile::open(file.path()).unwrap();
+        let erased = TenantId::parse("ns-acme").unwrap();
+        let former = tokens.list_lines_for(&erased);
+        let list_lost = |line: &str| Vec::from_iter(former.iter().find(|it| it.0 == line).map(|_| erased.clone()));
+        let allows = |groups: &[&str], tenant: &str| {
+            let user =
+                SignedInUser { name: "ann".to_owned(), groups: groups.iter().map(ToString::to_string).collect() };
+            tokens
+                .identify_user(&user, None, list_lost)
+                .unwrap()
+                .grant
+                .tenants
+                .allows(&TenantId::parse(tenant).unwrap())
+        };
+        assert!(!allows(&["acme", "team-acme", "wide"], "ns-acme"));
+        assert!(allows(&["acme"], "b") && allows(&["team-shop"], "ns-shop") && allows(&["wide"], "ns-shop"));
+
+        std::fs::write(&file, lines.replace(",b query", " query the new customer") + "group:team-acme ns-acme query")
+            .unwrap();
+        tokens.reload_if_changed().unwrap();
+        assert!(allows(&["acme", "wide"], "ns-acme") && allows(&["team-acme"], "ns-acme"));
     }
 
     #[test]

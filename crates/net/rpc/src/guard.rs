@@ -18,6 +18,7 @@ use flamelake_auth::{
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 
+use crate::caller::LoopbackConnection;
 use crate::connection_limit::Requester;
 use crate::content_type::{ContentType, Protocol};
 use crate::{CallerAddress, HttpError, connect};
@@ -81,6 +82,10 @@ pub(crate) async fn check<F: Future<Output = Response<Body>>>(
     if request.uri().path() == "/profiling/v1/input" {
         normalise_datadog_auth_headers(request.headers_mut(), tenancy);
     }
+    // Operators see the names of all tenants in the metrics.
+    if guard.depends_on_local_user(request.uri().path(), request.uri().path() == "/metrics") {
+        LoopbackConnection::identify_user(request.extensions_mut()).await;
+    }
     let mut admission = guard.admit(tenancy, &request, &RoutedRequest(&request));
     let has_valid_credentials = admission.is_ok();
     if let Ok(access) = &mut admission
@@ -110,7 +115,7 @@ pub(crate) async fn check<F: Future<Output = Response<Body>>>(
             }
             let (access, name) = guard.required_access_and_token_name(&request);
             if let Some(attempt) = audit::Change::from_refused(access, &request, name.as_deref()) {
-                attempt.log(&response);
+                attempt.with_token_of(guard, &request).log(&response);
             }
             return response;
         }
@@ -127,7 +132,9 @@ pub(crate) async fn check<F: Future<Output = Response<Body>>>(
     });
     if matches!(access, RequiredAccess::Operator | RequiredAccess::TenantAdmin) {
         let name = caller_name.as_deref().filter(|name| !name.is_empty()).unwrap_or("an operator");
-        let actor = AdminCaller(format!("{name} at {}", RoutedRequest(&request).address()));
+        // Any client can forge `X-Forwarded-For`, so a record has only the address of the connection.
+        let address = request.extensions().get::<CallerAddress>().map(|caller| caller.address.ip().to_string());
+        let actor = AdminCaller(format!("{name} at {}", address.unwrap_or_default()));
         request.extensions_mut().insert(actor);
         request.extensions_mut().insert(own_tenants.map_or(ManageableTenants::All, ManageableTenants::Only));
     }
@@ -135,6 +142,7 @@ pub(crate) async fn check<F: Future<Output = Response<Body>>>(
         request.extensions_mut().insert(CallerName(name.to_owned()));
     }
     let change = audit::Change::from_request(access, &request, caller_name.as_deref(), tenants.as_ref());
+    let change = change.map(|change| change.with_token_of(guard, &request));
     // Without a tenant, a handler that needs one returns 401. That would suggest a bad token, so the code below replaces the response
     // with one that explains the real cause.
     let replacement = missing_tenant_error.map(|error| (error, request.method().clone(), request.headers().clone()));

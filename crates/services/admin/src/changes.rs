@@ -1,5 +1,5 @@
 //! Stores the tenants and tokens as a sequence of numbered changes. Changes are never deleted. So their numbers are never reused, and they
-//! also serve as the audit trail.
+//! also serve as the audit trail. Only the erasure of a tenant [rewrites](crate::redaction) them.
 
 use flamelake_api::roles::inquiry::encode_cluster_message_as_json;
 use flamelake_block::meta::{add_checksum_to_json, has_valid_json_checksum};
@@ -102,6 +102,12 @@ pub(crate) async fn append(bucket: &Bucket, change: &mut Change) -> Result<bool,
     // Read the change back to find out who wrote it. "Already exists" does not prove that another writer was first: this write may have
     // succeeded, lost its response, and been retried.
     Ok(read(bucket, change.version).await?.id == change.id)
+}
+
+/// Replaces a stored change. A later snapshot must exist, so that no process builds its records from this change.
+pub(crate) async fn rewrite(bucket: &Bucket, change: &Change) -> Result<(), StatusError> {
+    let json = add_checksum_to_json(&encode_cluster_message_as_json(change));
+    bucket.put(&key(change.version), json.into()).await.map_err(to_status)
 }
 
 pub(crate) async fn write_version_marker(bucket: &Bucket, version: u64) -> Result<(), StatusError> {

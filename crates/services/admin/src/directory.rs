@@ -1,6 +1,7 @@
 //! This process's in-memory copy of the tenants and tokens, against which requests are authorised.
 
 use std::collections::HashMap;
+use std::fmt::Display;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -10,7 +11,7 @@ use flamelake_auth::{
     possible_tokens_in_tenant_header,
 };
 use flamelake_config::{Limits, LimitsSource as _, TenantLimits};
-use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLife};
+use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLife, private, text_for_client};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SharedClock;
 use flamelake_wire::admin::TenantState;
@@ -18,6 +19,7 @@ use parking_lot::{Mutex, RwLock};
 use tracing::{error, info};
 
 use crate::changes::{self, NewChanges};
+use crate::former_access::index_lost_tenants;
 use crate::records::{Change, Records, TenantRecord, TokenRecord};
 use crate::token_keys::{author_of, name_of};
 use crate::visits::AccessTracker;
@@ -34,6 +36,8 @@ const MARKER_PAUSE_MS: i64 = 2000;
 /// In a token's list of tenants, this wildcard grants access to all tenants. Earlier releases also accepted it as a tenant name.
 pub(crate) const ALL_TENANTS: &str = "*";
 const MISPLACED_TOKEN: &str = "the request seems to send a token as the tenant or user name: send it as the password";
+
+type Draft<'a> = dyn Fn(&State) -> Result<Option<Change>, StatusError> + Sync + 'a;
 
 /// The tenants and tokens that operators manage through the API.
 #[derive(Debug)]
@@ -57,6 +61,8 @@ pub(crate) struct State {
     pub(crate) records: Records,
     /// Maps the hash of each token to its key in `records`.
     pub(crate) keys_by_hash: HashMap<String, Arc<str>>,
+    /// Maps the fingerprint of a token or group to the tenants whose names it has lost to other customers.
+    pub(crate) lost_tenants: HashMap<String, Vec<TenantId>>,
     since_snapshot: usize,
     pub(crate) changed_at_ms: i64,
     damage: Option<String>,
@@ -68,15 +74,14 @@ impl State {
     /// Fails if the stored tenants and tokens are damaged or have not been read yet. The records must not be used then, because a missed
     /// change could have revoked a token or extended a retention.
     pub(crate) fn check(&self) -> Result<(), StatusError> {
-        let why = self
-            .damage
-            .as_deref()
-            .or(self.version.is_none().then_some("the bucket has not responded since this process started"));
-        why.map_or(Ok(()), |why| {
-            Err(StatusError::unavailable(format!(
-                "the tenants and tokens cannot be read, because {why}: see docs/runbooks/storage.md"
-            )))
-        })
+        let why: &dyn Display = match &self.damage {
+            Some(damage) => &private(damage, "a stored change is missing or damaged"),
+            None if self.version.is_none() => &"the bucket has not responded since this process started",
+            None => return Ok(()),
+        };
+        Err(StatusError::unavailable(text_for_client(format_args!(
+            "the tenants and tokens cannot be read, because {why}: see docs/runbooks/storage.md"
+        ))))
     }
 
     /// Returns the key and the record of a token.
@@ -209,6 +214,7 @@ impl TenantDirectory {
         for name in state.records.tokens.keys().take_while(|_| is_snapshot) {
             records.tokens.entry(name.clone()).or_default();
         }
+        let changes_receipts = is_snapshot || records.tenants.keys().any(|name| TenantId::parse(name).is_err());
         // Apply the records in reverse order of their names, so that `acme@0` comes before `acme`. The record `acme@0` describes an erased
         // tenant with the same name. It must be known first, because the code below counts such records.
         for (name, mut record) in records.tenants.into_iter().rev() {
@@ -225,6 +231,9 @@ impl TenantDirectory {
                 self.limits.set_overrides_from_admin_api(&name, &record.limits);
             }
             state.records.tenants.insert(name, record);
+        }
+        if changes_receipts {
+            state.lost_tenants = index_lost_tenants(&state.records);
         }
         for (key, record) in records.tokens {
             // Remove the old hash only if it still points to this token's key. The same change may have assigned the hash to another token.
@@ -258,12 +267,37 @@ impl TenantDirectory {
         action: &str,
         decide: &(dyn Fn(&State) -> Result<Records, StatusError> + Sync),
     ) -> Result<(), StatusError> {
+        self.store(by, action, &|state| draft(state, decide)).await.map(drop)
+    }
+
+    /// Like [`change`](Self::change), but always stores a full snapshot. Returns its version.
+    pub(crate) async fn change_with_snapshot(
+        &self,
+        by: &str,
+        action: &str,
+        decide: &(dyn Fn(&State) -> Records + Sync),
+    ) -> Result<u64, StatusError> {
+        let draft = |state: &State| {
+            let records = overlay(state.records.clone(), decide(state));
+            Ok(Some(Change {
+                version: state.version.unwrap_or(0) + 1,
+                is_snapshot: true,
+                records,
+                ..Change::default()
+            }))
+        };
+        Ok(self.store(by, action, &draft).await?.unwrap_or(0))
+    }
+
+    /// Stores the change that `draft` makes of the newest state, if there is one, and returns its version.
+    async fn store(&self, by: &str, action: &str, draft: &Draft<'_>) -> Result<Option<u64>, StatusError> {
         let _writing = self.writing.lock().await;
         for attempt in 1..=ATTEMPTS_MAX {
             self.refresh().await?;
-            let Some(change) = draft(&self.state.read(), decide)? else { return Ok(()) };
+            let Some(change) = draft(&self.state.read())? else { return Ok(None) };
+            let version = change.version;
             if self.append(by, action, change).await? {
-                return Ok(());
+                return Ok(Some(version));
             }
             self.clock.sleep(Duration::from_millis(self.clock.random() as u64 % 16) * attempt).await;
         }
@@ -323,6 +357,8 @@ impl TenantDirectory {
 fn overlay(mut all: Records, changed: Records) -> Records {
     all.tenants.extend(changed.tenants);
     all.tokens.extend(changed.tokens);
+    // A snapshot removes a token by leaving it out.
+    all.tokens.retain(|_, token| token.is_some());
     all
 }
 
@@ -391,6 +427,10 @@ impl TenantAndTokenDirectory for TenantDirectory {
         let state = self.state.read();
         let record = state.records.tenants.get(tenant.as_str());
         record.map_or(Some(0), |record| (record.state < TenantState::Erasing).then_some(record.life))
+    }
+
+    fn list_lost_tenants(&self, fingerprint: &str) -> Vec<TenantId> {
+        self.state.read().lost_tenants.get(fingerprint).cloned().unwrap_or_default()
     }
 
     fn current_version(&self) -> Option<u64> {

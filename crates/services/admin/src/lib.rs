@@ -23,6 +23,8 @@ mod token_rules;
 mod tokens;
 mod token_uses;
 mod usage;
+mod former_access;
+mod redaction;
 mod removal;
 mod rounds;
 mod http;

@@ -37,6 +37,8 @@ pub(crate) enum MemberRequest {
     Forget(String),
     /// Requests the tenants of which the member has rows that are not in blocks.
     UnflushedTenants,
+    /// Requests the lines of the member's tokens file that apply to a tenant.
+    TokenLines(String),
 }
 
 #[async_trait]
@@ -72,6 +74,9 @@ impl ClusterBroadcastHandler for AdminService {
             MemberRequest::UnflushedTenants => {
                 let tenants = (self.deps.list_unflushed_tenants)();
                 encode_cluster_message_as_json(&Vec::from_iter(tenants.iter().map(TenantId::as_str)))
+            }
+            MemberRequest::TokenLines(tenant) => {
+                encode_cluster_message_as_json(&self.list_token_lines(&TenantId::parse(&tenant).map_err(to_status)?))
             }
             MemberRequest::Forget(tenant) => {
                 encode_cluster_message_as_json(&self.forget(&TenantId::parse(&tenant).map_err(to_status)?)?)

@@ -24,6 +24,12 @@ pub(crate) struct TenantRecord {
     /// number of earlier tenants with that name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) origins: BTreeMap<String, RestoreRecord>,
+    /// The fingerprints of the tokens and groups that [must not reach](crate::former_access) later tenants with this name.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) former_access: BTreeSet<String>,
+    /// Whether the erasure has completed `former_access`, and [redacted](crate::redaction) the stored changes. Releases up to 0.8.0 did neither.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_forgotten: bool,
 }
 
 /// Records that a tenant has received profiles from the backup of another tenant, or of an earlier tenant with the same name.
@@ -43,6 +49,11 @@ impl TenantRecord {
         *self = Self { life: self.life + 1, ..Self::default() };
     }
 
+    /// Whether the tenant was erased by an earlier release, or restored as erased, so that the last steps of the erasure are still due.
+    pub(crate) fn awaits_forgetting(&self) -> bool {
+        self.state == TenantState::Removed && !self.is_forgotten
+    }
+
     /// Whether the tenant is suspended, or was suspended when its removal began.
     pub(crate) fn is_suspended(&self) -> bool {
         self.state == TenantState::Suspended || self.removal.as_ref().is_some_and(|removal| removal.was_suspended)
@@ -52,7 +63,7 @@ impl TenantRecord {
     pub(crate) fn without_removal(self) -> Self {
         let Some(removal) = &self.removal else { return self };
         let state = if removal.was_suspended { TenantState::Suspended } else { TenantState::Active };
-        Self { state, removal: None, ..self }
+        Self { state, removal: None, former_access: BTreeSet::new(), ..self }
     }
 }
 
@@ -88,7 +99,7 @@ impl TokenRecord {
 }
 
 /// A set of tenant and token records. In a change, each record replaces the one with the same key, and `None` removes a token.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Records {
     /// The tenants by name. It also holds the final records of erased tenants whose names were reused, under keys such as `acme@0`.
     pub(crate) tenants: BTreeMap<String, TenantRecord>,
@@ -122,7 +133,7 @@ impl Records {
 }
 
 /// One numbered change to the tenants and tokens. A snapshot has all records, and any other change has only the records that it modifies.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Change {
     pub(crate) format: u32,
     pub(crate) version: u64,

@@ -1,6 +1,8 @@
 //! Erases a removed tenant after its grace period (docs/design/admin.md#removing-a-tenant). Each step is recorded in the tenant's record
 //! and can be repeated, so any compactor can continue after a crash.
 
+use std::collections::BTreeSet;
+
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_object_storage::StoredObjectMetadata;
 use flamelake_wire::admin::TenantState;
@@ -39,13 +41,16 @@ impl AdminService {
 
     pub(crate) fn list_due_removals(&self) -> Vec<TenantId> {
         let state = self.deps.directory.state.read();
-        let due = state.records.tenants.iter().filter(|(_, record)| self.is_due(record));
+        let due = state.records.tenants.iter().filter(|(_, record)| self.is_due(record) || record.awaits_forgetting());
         due.flat_map(|(name, _)| TenantId::parse(name)).filter(|tenant| self.owns(tenant)).collect()
     }
 
     /// Performs the next steps of erasing a tenant. If the tenant has objects, at least two calls are needed, because the erasure is
     /// recorded as complete only when a listing finds nothing left.
     pub(crate) async fn erase_tenant(&self, tenant: &TenantId) -> Result<(), StatusError> {
+        if self.deps.directory.find_tenant(tenant).is_some_and(|record| record.awaits_forgetting()) {
+            return self.finish_erasure(tenant).await;
+        }
         let begin = |record: &mut TenantRecord| {
             record.state = if self.is_due(record) { TenantState::Erasing } else { record.state };
             Ok(())
@@ -64,10 +69,21 @@ impl AdminService {
         }
         if self.delete_objects(tenant).await? == 0 {
             despite_damage(tenant, self.count_erased(tenant).await)?;
-            self.change(BY, &format!("tenant {tenant}: erased"), &|state| Ok(self.write_receipt(tenant, state)))
-                .await?;
+            self.finish_erasure(tenant).await?;
         }
         Ok(())
+    }
+
+    /// Takes the tenant's title, limits and tokens out of the directory and its stored changes, and then writes the receipt.
+    pub(crate) async fn finish_erasure(&self, tenant: &TenantId) -> Result<(), StatusError> {
+        let directory = &self.deps.directory;
+        let former_access = self.find_former_access(tenant).await?;
+        let action = format!("tenant {tenant}: remove its title, limits and tokens");
+        let strip = |state: &State| strip_records(tenant, &former_access, state);
+        // Processes read no further back than the last snapshot, so the changes before it can be rewritten.
+        let snapshot_version = directory.change_with_snapshot(BY, &action, &strip).await?;
+        directory.redact_changes_before(snapshot_version).await?;
+        self.change(BY, &format!("tenant {tenant}: erased"), &|state| Ok(self.write_receipt(tenant, state))).await
     }
 
     /// Flushes the tenant's last rows into blocks, counts its final usage, and records the number and size of its objects.
@@ -113,29 +129,43 @@ impl AdminService {
         Ok(blocks.len() + others.len())
     }
 
-    /// Returns the records that mark the tenant as removed, and that take it out of all tokens.
+    /// Returns the record that marks the tenant as removed.
     fn write_receipt(&self, tenant: &TenantId, State { records, .. }: &State) -> Records {
-        let erasing = records.tenants.get(tenant.as_str()).filter(|record| record.state == TenantState::Erasing);
-        let Some(TenantRecord { life, removal: Some(mut receipt), .. }) = erasing.cloned() else {
-            return Records::default();
-        };
-        receipt.done_at_ms = Some(self.now_ms());
-        receipt.kept = self.bucket.warning_if_deletes_are_recoverable().map(str::to_owned);
-        let without_tenant = |(name, token): (&String, &Option<TokenRecord>)| {
-            let names_it = |token: &&TokenRecord| {
-                token.tenants != [ALL_TENANTS] && token.tenants.iter().any(|own| own == tenant.as_str())
-            };
-            let mut token = token.as_ref().filter(names_it)?.clone();
-            // Also remove the entry `*` from the token's list of tenants. Earlier Flamelake releases allowed a tenant with that name. If it
-            // became the only entry, the token would grant access to all tenants.
-            token.tenants.retain(|own| own != tenant.as_str() && own != ALL_TENANTS);
-            Some((name.clone(), Some(token).filter(|token| !token.tenants.is_empty())))
-        };
-        let record =
-            TenantRecord { life, state: TenantState::Removed, removal: Some(receipt), ..TenantRecord::default() };
-        Records {
-            tenants: [(tenant.to_string(), record)].into(),
-            tokens: records.tokens.iter().filter_map(without_tenant).collect(),
+        let Some(mut record) = find_unfinished(tenant, records) else { return Records::default() };
+        if let Some(receipt) = record.removal.as_mut().filter(|_| record.state == TenantState::Erasing) {
+            receipt.done_at_ms = Some(self.now_ms());
+            receipt.kept = self.bucket.warning_if_deletes_are_recoverable().map(str::to_owned);
         }
+        let record = TenantRecord { state: TenantState::Removed, is_forgotten: true, ..record };
+        Records { tenants: [(tenant.to_string(), record)].into(), ..Records::default() }
+    }
+}
+
+/// Returns the tenant's record, unless another process has finished the erasure.
+fn find_unfinished(tenant: &TenantId, records: &Records) -> Option<TenantRecord> {
+    let record = records.tenants.get(tenant.as_str())?;
+    (record.state == TenantState::Erasing || record.awaits_forgetting()).then(|| record.clone())
+}
+
+/// Returns the records that leave of the tenant only what its receipt needs, and that take it out of all tokens.
+fn strip_records(tenant: &TenantId, former_access: &BTreeSet<String>, State { records, .. }: &State) -> Records {
+    let Some(TenantRecord { life, state, removal, former_access: known, .. }) = find_unfinished(tenant, records) else {
+        return Records::default();
+    };
+    let without_tenant = |(name, token): (&String, &Option<TokenRecord>)| {
+        let names_it = |token: &&TokenRecord| {
+            token.tenants != [ALL_TENANTS] && token.tenants.iter().any(|own| own == tenant.as_str())
+        };
+        let mut token = token.as_ref().filter(names_it)?.clone();
+        // Also remove the entry `*` from the token's list of tenants. Earlier Flamelake releases allowed a tenant with that name. If it
+        // became the only entry, the token would grant access to all tenants.
+        token.tenants.retain(|own| own != tenant.as_str() && own != ALL_TENANTS);
+        Some((name.clone(), Some(token).filter(|token| !token.tenants.is_empty())))
+    };
+    let record =
+        TenantRecord { life, state, removal, former_access: &known | former_access, ..TenantRecord::default() };
+    Records {
+        tenants: [(tenant.to_string(), record)].into(),
+        tokens: records.tokens.iter().filter_map(without_tenant).collect(),
     }
 }

@@ -199,6 +199,10 @@ impl AdminService {
             );
         }
         if creates && self.deps.directory.state_of(tenant) == Ok(TenantState::Removed) {
+            self.check_no_former_receivers(tenant)?;
+            if self.deps.directory.find_tenant(tenant).is_some_and(|record| record.awaits_forgetting()) {
+                self.finish_erasure(tenant).await?;
+            }
             // The name of an erased tenant is being reused. First make all cluster members load the newest list of tenants. A member with
             // an old list would attribute the new tenant's pushes to the erased tenant.
             self.require_of_members(MemberRequest::CatchUp(self.deps.directory.version())).await?;
@@ -273,6 +277,8 @@ impl AdminService {
     ) -> Result<(), StatusError> {
         let period = grace.unwrap_or(GRACE_DEFAULT);
         let grace_ms = i64::try_from(period.as_millis()).unwrap_or(i64::MAX);
+        // The erasure notes them again. A line that is deleted from the tokens file until then may come back with an old copy of the file.
+        let former_access = self.find_former_access(tenant).await?;
         let edit = |record: &mut TenantRecord| {
             let is_repeated =
                 record.removal.as_ref().is_some_and(|removal| grace.is_none() || removal.grace_ms == Some(grace_ms));
@@ -289,6 +295,7 @@ impl AdminService {
                 removal.erase_at_ms = now_ms.saturating_add(grace_ms);
                 removal.grace_ms = Some(grace_ms);
                 record.state = TenantState::Removing;
+                record.former_access.extend(former_access.iter().cloned());
             }
             Ok(())
         };

@@ -1,6 +1,6 @@
 //! Creates, lists and revokes tokens. The rules are in [`token_rules`](crate::token_rules).
 
-use flamelake_auth::{TokenCreatorKind, TokensFileEntry, generate_token, hash_token};
+use flamelake_auth::{TokenCreatorKind, TokensFileEntry, generate_token, hash_token, to_fingerprint, to_token_id};
 use flamelake_model::{ErrorCode, NamePattern, StatusError};
 use flamelake_rpc::ManageableTenants;
 use flamelake_wire::admin::{
@@ -12,7 +12,6 @@ use crate::records::TokenRecord;
 use crate::service::AdminService;
 use crate::token_keys::{author_of, name_of};
 use crate::token_rules::{TokenCreation, find_token, may_manage, one_token, refuse_creation, to_sorted_list};
-use crate::visits::to_fingerprint;
 
 const NAME_BYTES_MAX: usize = 200;
 
@@ -120,7 +119,8 @@ impl AdminService {
             let created_at_ms = details.times.as_ref().map(|times| times.created_at_ms);
             let last = last.filter(|(at_ms, _)| Some(*at_ms) >= created_at_ms);
             let (last_used_at_ms, last_used_from) = last.cloned().unzip();
-            ListedToken { details, last_used_at_ms, last_used_from }
+            let id = if sha256.is_empty() { String::new() } else { to_token_id(sha256) };
+            ListedToken { details, id, last_used_at_ms, last_used_from }
         };
         let mut listed = Vec::new();
         for (key, token) in &state.records.tokens {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_auth::{AccessAttempt, hash_token};
+use flamelake_auth::{AccessAttempt, to_fingerprint};
 use flamelake_model::HOUR_MS;
 use flamelake_wire::admin::{AccessDenialKey, AccessDenialTally};
 
@@ -14,12 +14,6 @@ const TEXT_BYTES_MAX: usize = 200;
 /// The time and client address of each token's last request, keyed by the token's [fingerprint](to_fingerprint). Releases up to 0.3.0 used
 /// the token's name as the key.
 pub(crate) type LastTokenUses = BTreeMap<String, (i64, String)>;
-
-/// Returns the identifier of a token in stored records. The token's hash is hashed again, so that the hashes from the tokens file are never
-/// written to the bucket.
-pub(crate) fn to_fingerprint(sha256: &str) -> String {
-    hash_token(sha256.as_bytes())
-}
 
 pub(crate) fn merge_uses(uses: &mut LastTokenUses, more: LastTokenUses) {
     for (name, last) in more {

@@ -188,6 +188,9 @@ pub struct CreatedToken {
 pub struct ListedToken {
     #[serde(flatten)]
     pub details: AccessTokenDetails,
+    /// The `token_id` of the token's audit lines.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub id: String,
     pub last_used_at_ms: Option<i64>,
     pub last_used_from: Option<String>,
 }

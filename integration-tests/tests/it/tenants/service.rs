@@ -3,6 +3,7 @@
 
 mod second_use;
 mod way_back;
+mod former_customers;
 mod neighbours;
 mod expiry_bills;
 
@@ -242,7 +243,7 @@ async fn serve_a_customer(
     ensure!([&bill["profiles"], &bill["stored_bytes"]] == [7, 0], "{bill}");
     ensure!(
         neighbour.run("top shop")?.contains("secret_work")
-            && root.run("admin changes")?.contains("token acme-1: revoke")
+            && root.run("admin changes")?.contains("token (erased): revoke")
     );
     Ok(())
 }
@@ -299,9 +300,7 @@ async fn a_cluster_serves_a_customer_from_start_to_end() -> anyhow::Result<()> {
         ("f1", "distributor,querier"),
         ("f2", "distributor,querier"),
     ];
-    let Some(mut cluster) =
-        Cluster::start("a_cluster_serves_a_customer", options.flag("rpc.allow-insecure=true"), &processes).await?
-    else {
+    let Some(mut cluster) = Cluster::start("a_cluster_serves_a_customer", options, &processes).await? else {
         return Ok(());
     };
     let [backend, one, other] = ["b1", "f1", "f2"].map(|name| cluster.server(name).url());

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use flamelake_model::{StatusError, TenantId};
-use http::{HeaderMap, HeaderValue};
+use flamelake_model::{ErrorCode, StatusError, TenantId};
+use http::{HeaderMap, HeaderValue, Method, Request};
 
 use super::{CallerIdentity, RequiredAccess, denied};
 use crate::tokens::Identity;
@@ -53,10 +53,9 @@ pub(super) fn check_single_tenant(
     required: RequiredAccess,
 ) -> Result<Option<HeaderValue>, StatusError> {
     let about_data = match required {
-        RequiredAccess::Needs(AccessRight::Push | AccessRight::Query | AccessRight::WriteSettings) => true,
-        // A token that has the permission `delete` itself must also allow the tenant `anonymous`. Tokens in the older format of the tokens
-        // file are exempt. They may delete because they have `admin`, no matter which tenants they list.
-        RequiredAccess::Needs(AccessRight::Delete) => identity.grant.rights.has(AccessRight::Delete),
+        RequiredAccess::Needs(
+            AccessRight::Push | AccessRight::Query | AccessRight::WriteSettings | AccessRight::Delete,
+        ) => true,
         RequiredAccess::Needs(AccessRight::Admin)
         | RequiredAccess::AnyToken
         | RequiredAccess::Open
@@ -93,11 +92,49 @@ pub(super) fn describe_choices(scope: &TenantScope) -> String {
 
 pub(super) fn check_scope(scope: &TenantScope, named: &[TenantId]) -> Result<(), StatusError> {
     match named.iter().find(|tenant| !scope.allows(tenant)) {
+        Some(other) if scope.lost().contains(other) => Err(refuse_lost_tenant(other)),
         Some(other) => {
             Err(denied(format!("this token does not allow the tenant {other}, which the header X-Scope-OrgID names")))
         }
         None => Ok(()),
     }
+}
+
+/// Refuses a caller that has lost all its tenants.
+pub(super) fn check_has_tenants(identity: Identity) -> Result<Identity, StatusError> {
+    let scope = &identity.grant.tenants;
+    match scope.lost().first().filter(|_| scope.is_empty()) {
+        Some(tenant) => Err(refuse_lost_tenant(tenant)),
+        None => Ok(identity),
+    }
+}
+
+fn refuse_lost_tenant(tenant: &TenantId) -> StatusError {
+    denied(format!(
+        "this token or group belongs to an earlier tenant named {tenant}, which was erased: ask the operator for a new token, or for a line \
+         `group:` with a new name in auth.tokens-file"
+    ))
+}
+
+/// With multi-tenancy disabled, all profiles belong to one tenant. A request that names another one would destroy more than its sender means.
+pub(super) fn refuse_ignored_tenant<B>(required: RequiredAccess, request: &Request<B>) -> Result<(), StatusError> {
+    let is_destructive = match required {
+        RequiredAccess::Needs(AccessRight::Delete) => !request.method().is_safe(),
+        RequiredAccess::Needs(AccessRight::WriteSettings) => {
+            let rpc_method = request.uri().path().rsplit('/').next().unwrap_or_default();
+            request.method() == Method::DELETE || rpc_method.starts_with("Delete")
+        }
+        _ => false,
+    };
+    let is_ignored = |named: &HeaderValue| !named.is_empty() && named != TenantId::anonymous().as_str();
+    if is_destructive && request.headers().get_all(TENANT_HEADER).iter().any(is_ignored) {
+        return Err(StatusError::new(
+            ErrorCode::FailedPrecondition,
+            "nothing was deleted: the request names a tenant, but auth.multitenancy-enabled is false, so this server keeps the data of all \
+             senders together. To delete from all of it, send the request without a tenant (--tenant, X-Scope-OrgID)",
+        ));
+    }
+    Ok(())
 }
 
 /// Returns the value of a tenant header, or `None` for an empty list.

@@ -110,3 +110,19 @@ fn deletes_and_settings_are_rights_within_tenants() {
     assert_eq!(row(TenancyMode::Multi, Some("b")), [[no, no]; 4]);
     assert_eq!(row(TenancyMode::Single, None), [[no, no]; 4], "the only tenant is another");
 }
+
+#[test]
+fn without_tenants_a_destructive_request_must_name_none() {
+    let is_refused = |right, method: &str, path: &str, tenant: &str| {
+        let request = Request::builder().method(method).uri(path).header(TENANT_HEADER, tenant).body(()).unwrap();
+        refuse_ignored_tenant(RequiredAccess::Needs(right), &request).is_err()
+    };
+    for tenant in ["team-a", "anonymous|b", "~team-*"] {
+        assert!(is_refused(AccessRight::Delete, "POST", "/api/v1/delete", tenant));
+        assert!(is_refused(AccessRight::WriteSettings, "POST", "/settings.v1.SettingsService/Delete", tenant));
+        assert!(!is_refused(AccessRight::Delete, "GET", "/api/v1/delete", tenant));
+        assert!(!is_refused(AccessRight::WriteSettings, "POST", "/settings.v1.SettingsService/Set", tenant));
+        assert!(!is_refused(AccessRight::Push, "POST", "/ingest", tenant));
+    }
+    assert!(["", "anonymous"].iter().all(|tenant| !is_refused(AccessRight::Delete, "POST", "/api/v1/delete", tenant)));
+}

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use axum::body::Body;
 use axum::extract::MatchedPath;
-use flamelake_auth::{AccessRight, RequiredAccess};
+use flamelake_auth::{AccessGuard, AccessRight, RequiredAccess};
 use http::{HeaderValue, Method, Request, Response};
 use tracing::info;
 
@@ -19,6 +19,8 @@ const PATH_CHARS_MAX: usize = 200;
 #[derive(Debug)]
 pub(super) struct Change {
     token: String,
+    token_source: &'static str,
+    token_id: String,
     caller: Option<SocketAddr>,
     tenants: String,
     method: Method,
@@ -57,6 +59,8 @@ impl Change {
         request.extensions().get::<MatchedPath>().map(|_| Self {
             is_admitted: true,
             token: token.unwrap_or_default().to_owned(),
+            token_source: "",
+            token_id: String::new(),
             caller: request.extensions().get::<CallerAddress>().map(|caller| caller.address),
             tenants: tenants.and_then(|tenants| tenants.to_str().ok()).unwrap_or_default().to_owned(),
             method: request.method().clone(),
@@ -64,14 +68,20 @@ impl Change {
         })
     }
 
+    /// Adds what identifies the token besides its name, which a customer can choose. The request must still have its credentials.
+    pub(super) fn with_token_of(self, guard: &AccessGuard, request: &Request<Body>) -> Self {
+        let (token_source, token_id) = guard.find_token_source_and_id(request.headers());
+        Self { token_source, token_id, ..self }
+    }
+
     /// Logs the request with the status of its response.
     pub(super) fn log(self, response: &Response<Body>) {
-        let Self { token, caller, tenants, method, path, is_admitted } = self;
+        let Self { token, token_source, token_id, caller, tenants, method, path, is_admitted } = self;
         let message = if is_admitted { "a change was requested" } else { "a request was refused" };
         let caller = caller.map(|caller| caller.to_string()).unwrap_or_default();
         let status = outcome(response).as_u16();
         // Log pipelines may select audit lines by this target, so it is fixed instead of derived from the module path.
-        info!(target: "flamelake_rpc::auth::audit", audit = "request", token, caller, tenants, %method, path, status, "{message}");
+        info!(target: "flamelake_rpc::auth::audit", audit = "request", token, caller, tenants, %method, path, status, token_source, token_id, "{message}");
     }
 }
 
