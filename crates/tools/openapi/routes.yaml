@@ -25,7 +25,7 @@ info:
     `a|b`.
 
     **Tokens.** With `auth.tokens-file`, add `-H "Authorization: Bearer $TOKEN"`. [Security](security.md) lists the permission that each route needs. Routes for
-    *operators* work without a token only from the same machine, or on the [admin port](security.md#operators).
+    *operators* work without a token only for the server's [own user and root](security.md#operators), on its machine.
 
     **Clients** can be generated from the OpenAPI document, for example with `openapi-python-client generate --url $FLAMELAKE/api/v1/openapi.json`. Later releases add fields.
 
