@@ -19,6 +19,7 @@ use flamelake_rpc::{
 };
 use flamelake_runtime::clock::SharedClock;
 
+use crate::access::access_on_admin_port_without_tokens;
 use crate::admin::{self, StatusState, starting_routes};
 use crate::contribution::Contribution;
 use crate::process::Process;
@@ -55,6 +56,7 @@ pub(crate) struct Ports {
 #[derive(Clone, Debug)]
 pub(crate) struct ListenAddresses {
     pub(crate) public: SocketAddr,
+    admin: Option<SocketAddr>,
     /// Whether the public port uses TLS.
     pub(crate) has_tls: bool,
     /// The name and the address of each port, for display.
@@ -100,7 +102,7 @@ impl Ports {
         let public = Server::bind_host(host, port, public, metrics.clone()).await?.with_tls(tls.http.clone());
         let internal = ServerConfig { frame_bytes_max: PEER_FRAME_BYTES_MAX, ..config("internal", internal_parts) };
         let internal = bind(&settings.grpc_listen_address, internal_port, internal, &metrics).await?;
-        let internal = internal.map(|port| port.with_tls(tls.grpc.clone()));
+        let internal = internal.map(|port| port.with_tls(tls.internal()));
         let admin = config("admin", admin_parts);
         let admin = bind(&settings.admin_listen_address, settings.admin_listen_port, admin, &metrics).await?;
         let admin = admin.map(|port| port.with_tls(tls.admin.clone()));
@@ -108,7 +110,12 @@ impl Ports {
         let ports = [("public", Some(&public)), ("internal", internal.as_ref()), ("admin", admin.as_ref())];
         let ports = ports.into_iter().filter_map(|(name, port)| Some(format!("{name} {}", port?.local_addr())));
         let ports = ports.collect::<Vec<_>>().join(", ");
-        let listening = ListenAddresses { public: public.local_addr(), has_tls: tls.http.is_some(), ports };
+        let listening = ListenAddresses {
+            public: public.local_addr(),
+            admin: admin.as_ref().map(Server::local_addr),
+            has_tls: tls.http.is_some(),
+            ports,
+        };
         let public_routes = DeferredRoutes::new(Arc::clone(clock));
         let admin_routes = DeferredRoutes::new(Arc::clone(clock));
         run(lifecycle, "public port", &base, public, public_routes.router(early.clone()));
@@ -134,15 +141,15 @@ impl Ports {
         let build =
             |app: RouterBuilder| app.build(&self.config, settings.tenancy(), &self.metrics).map_err(anyhow::Error::msg);
         let limits = RouteLimits::new(crate::route_kinds::kind_of);
-        let for_clients = || {
+        let for_clients = |address: SocketAddr| {
             let app = RouterBuilder::new()
                 .with_rpc_methods(admin::rpc())
                 .with_http_routes(admin::routes(admin.clone()))
                 .with_http_routes(flamelake_web::static_asset_routes());
-            app.with_allowed_hosts(hosts.clone()).with_route_limits(limits.clone())
+            app.with_allowed_hosts(hosts.for_port_at(address.ip())).with_route_limits(limits.clone())
         };
         let Contribution { public, queries, refusals, operators, guarded, members, .. } = parts;
-        let public = for_clients()
+        let public = for_clients(self.listening.public)
             .with_rpc_methods(known_methods())
             .merge(public)
             .with_health_service(health)
@@ -160,19 +167,19 @@ impl Ports {
             }
             None => public,
         };
-        let (public, operators) = if settings.admin_listen_port == 0 {
-            (public.merge(operators).with_http_routes(guarded), RouterBuilder::new())
-        } else {
+        let (public, operators) = if let Some(admin_address) = self.listening.admin {
             // If tokens are required, also serve the delete API and the admin API on the public port, where the token's permissions protect
             // them.
             let own = if settings.auth_tokens_file.is_empty() { Router::new() } else { guarded.clone() };
             (
                 public.with_http_routes(own),
-                for_clients()
+                for_clients(admin_address)
                     .with_http_routes(flamelake_web::admin_redirect_route())
                     .merge(operators)
                     .with_http_routes(guarded),
             )
+        } else {
+            (public.merge(operators).with_http_routes(guarded), RouterBuilder::new())
         };
         let members = members.with_health_service(health).with_grpc_reflection(FILE_DESCRIPTOR_SET);
 
@@ -186,7 +193,8 @@ impl Ports {
         let roles = process.roles.clone();
         let operators = operators.with_missing_route_advice(move |path| explain_missing_role(&roles, path));
 
-        let operators = build(operators.with_auth_guard(Some(guard.clone().for_admin_port())))?;
+        let operators =
+            build(operators.with_auth_guard(Some(guard.clone().for_admin_port(access_on_admin_port_without_tokens))))?;
         self.public.set(build(public.with_auth_guard(Some(guard)))?);
         if let Some(port) = self.internal {
             run(lifecycle, "internal port", &self.config, port, build(members)?);

@@ -25,10 +25,14 @@ use crate::single::Ownership;
 use crate::target::Roles;
 use crate::tls::Tls;
 use crate::wiring::{self, BuiltRoles};
-use crate::{allocator, certificates, check, disks, guard, membership, memory, private_folders, self_profiling};
+use crate::{
+    allocator, arbiter, certificates, check, cluster_secret, disks, guard, listen_addresses, membership, memory,
+    private_folders, self_profiling,
+};
 
 /// The conditions that a process can be waiting for, as `/ready` names them.
 const RING: &str = "ring (etcd)";
+const SECRET: &str = "the cluster's secret in the bucket";
 const REPLAY: &str = "replay of older logs";
 const BUCKET: &str = "the bucket, which another server has taken over";
 const START: &str = "start";
@@ -38,6 +42,7 @@ pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> any
     let mut settings = given.clone();
     memory::derive(&mut settings, values);
     crate::retention_size::derive(&mut settings, values);
+    listen_addresses::derive(&mut settings, values);
     let roles = Roles::parse(&settings.target, settings.has_peers())?;
     let _telemetry = start_telemetry(&settings)?;
     for warning in check::check_settings(&given, values)? {
@@ -51,6 +56,7 @@ pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> any
     let process = Process { tls: Tls::open(&settings)?, settings, roles, clock, registry };
     let Process { settings, clock, registry, .. } = &process;
     let state = State::new();
+    state.readiness.set_condition(SECRET, !settings.has_peers());
     let mut lifecycle = ProcessLifecycle::new(Arc::clone(clock));
     let tuning = allocator::follow_memory_use(settings.memory_limit.0, Arc::clone(clock));
     lifecycle.spawn_background_task("allocator", |stop| async move {
@@ -69,13 +75,17 @@ pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> any
     let listening = ports.listening.clone();
     private_folders::restrict(settings);
 
-    // 2. Read the ring.
-    let cluster = Arc::new(lifecycle.run_startup_step(membership::open(&process)).await??);
-    lifecycle.supervise_membership(&cluster);
+    // 2. Read the ring, and check that it belongs to the cluster of this storage.
+    let ring = lifecycle.run_startup_step(membership::open_ring(&process)).await??;
     state.readiness.set_condition(RING, true);
+    let bucket = arbiter::open_bucket(settings, clock, registry)?;
+    let secret = lifecycle.run_startup_step(Box::pin(cluster_secret::adopt(&process, &bucket, &ring))).await??;
+    state.readiness.set_condition(SECRET, true);
+    let cluster = Arc::new(membership::create(&process, ring)?);
+    lifecycle.supervise_membership(&cluster);
 
     // 3. Build the roles. An ingester replays its older logs now.
-    let built = Box::pin(wiring::build(&process, &cluster));
+    let built = Box::pin(wiring::build(&process, &cluster, bucket));
     let system = lifecycle.run_startup_step(built).await?.context("start")?;
     let ingester = system.ingester.clone();
     let ownership = system.ownership.clone();
@@ -86,7 +96,9 @@ pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> any
     let (guard, mut parts) = parts(&process, &cluster, &admin, system)?;
     let tasks = std::mem::take(&mut parts.tasks);
     ports.serve(&mut lifecycle, &process, guard, &state.health, &admin, parts)?;
-    tasks.into_iter().for_each(|begin| begin(&mut lifecycle));
+    for begin in tasks.into_iter().chain(secret.tasks) {
+        begin(&mut lifecycle);
+    }
     state.report_shutdown(&mut lifecycle);
     if let Some(ownership) = &ownership {
         state.watch_ownership(ownership, &mut lifecycle);

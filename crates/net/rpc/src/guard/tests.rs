@@ -4,6 +4,7 @@ use flamelake_auth::{AccessRight, RequiredAccess, TokenlessAdminAccess, VisibleT
 use prometheus::Registry;
 
 use super::*;
+use crate::caller::TrustedUser;
 
 fn access(path: &str) -> RequiredAccess {
     match path {
@@ -53,8 +54,8 @@ async fn without_tokens(
         check(&guard, TenancyMode::Single, request, |request| next.run(request)).await
     };
     let routes = routes.layer(axum::middleware::from_fn_with_state(guard.clone(), layer));
-    let mut request =
-        Request::builder().method(method).uri(path).extension(CallerAddress { address: address.parse().unwrap() });
+    let caller = CallerAddress { address: address.parse().unwrap() };
+    let mut request = Request::builder().method(method).uri(path).extension(caller).extension(TrustedUser);
     if let Some((name, value)) = header {
         request = request.header(name, value);
     }
@@ -82,7 +83,8 @@ async fn without_tokens_only_this_machine_operates() {
             (&local, here, Some(("host", "profiles.example")), (403, false)),
             (&local, there, None, (403, false)),
             (&open, there, None, (200, true)),
-            (&local.clone().for_admin_port(), there, None, (200, true)),
+            (&local.clone().for_admin_port(access), here, None, (200, true)),
+            (&local.clone().for_admin_port(access), there, None, (403, false)),
         ] {
             let got = without_tokens(guard, address, Method::GET, path, header).await;
             assert_eq!(got, expected, "{path} from {address} with {header:?}");

@@ -91,7 +91,6 @@ async fn a_name_that_is_used_again_inherits_nothing() -> anyhow::Result<()> {
 async fn a_name_that_is_used_again_inherits_nothing_in_a_cluster() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let (root, options) = prepare(folder.path())?;
-    let options = options.flag("rpc.allow-insecure=true");
     let processes = [("one", "all"), ("other", "all")];
     let Some(mut cluster) = Cluster::start("a_name_that_is_used_again", options, &processes).await? else {
         return Ok(());
