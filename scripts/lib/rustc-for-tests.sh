@@ -6,6 +6,7 @@
 # It needs bash, because dash drops variables such as CARGO_BIN_EXE_flamelake-loadgen.
 case " $* " in
   *" --crate-name flamelake_comparison "* | *" --crate-name flamelake_block "* | *" --crate-name flamelake_model "*) ;;
+  *" --crate-name flamelake_call_tree "* | *" --crate-name flamelake_query_model "*) ;;
   *" --test "*) set -- "$@" -C opt-level=0 ;;
 esac
 # The caller's own wrapper, such as sccache, still applies.

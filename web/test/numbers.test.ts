@@ -5,7 +5,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import amounts from '../../crates/values/readings/testdata/amounts.json?raw';
 import calls from '../../crates/values/readings/testdata/calls.json?raw';
-import packages from '../../crates/values/model/testdata/packages.json?raw';
+import packages from '../../crates/values/frame-kinds/testdata/packages.json?raw';
 import { formatReading } from '../src/data/amount';
 import { graphOf } from '../src/data/graph';
 import { chosenKind, fromWire, kindLabel, typeFields } from '../src/data/kinds';

@@ -1,5 +1,5 @@
 // Derives the package of a function from its name, by the server's rules. Both are tested with
-// `crates/values/model/testdata/packages.json`.
+// `crates/values/frame-kinds/testdata/packages.json`.
 
 /** What the server calls the package of names that show none. */
 export const NO_PACKAGE = '(no package)';

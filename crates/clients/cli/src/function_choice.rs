@@ -5,7 +5,7 @@ use clap::Args;
 use flamelake_client::function_name::find_best_matching_names;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection, TABLE_ROWS_MAX, escape_regex};
-use flamelake_model::function_series::SelfOrTotal;
+use flamelake_query_model::function_series::SelfOrTotal;
 
 use crate::arguments::SeriesArgs;
 use crate::exit::ErrorWithExitCode;

@@ -2,7 +2,7 @@
 
 use anyhow::anyhow;
 use flamelake_comparison::compare::{Comparison, LanguageRuntimeActivity, ProfileComparisonOptions};
-use flamelake_model::stack_filter::{StackFilter, format_filter_term};
+use flamelake_query_model::stack_filter::{StackFilter, format_filter_term};
 use flamelake_readings::kind::group_equivalent_profile_types;
 use flamelake_runtime::boxed;
 use flamelake_wire::compare::{CompareRequest, ComparisonSideRequest, TimeRange, TimestampOrTimeExpression};

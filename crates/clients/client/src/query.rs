@@ -16,8 +16,8 @@ use flamelake_api::types::v1::{
     LabelNamesRequest, LabelNamesResponse, LabelValuesRequest, LabelValuesResponse, Labels, StackTraceSelector,
     TimeSeriesAggregationType,
 };
-use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{HOUR_MS, label_name};
+use flamelake_query_model::stack_filter::StackFilter;
 use flamelake_readings::joined_report::join_consecutive_reports;
 use flamelake_readings::kind::{group_equivalent_profile_types, is_well_known_kind, resolve_profile_types};
 use flamelake_readings::report::AggregatedProfileReport;

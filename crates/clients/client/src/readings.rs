@@ -3,7 +3,7 @@
 
 use anyhow::anyhow;
 use flamelake_config::mask_url_credentials;
-use flamelake_model::function_series::SelfOrTotal;
+use flamelake_query_model::function_series::SelfOrTotal;
 use flamelake_readings::report::{AggregatedProfileReport, CallerOrCalleeRow};
 use flamelake_runtime::boxed;
 pub use flamelake_wire::parameters::ProfileReportSection;

@@ -145,7 +145,7 @@ mod tests {
     #[test]
     fn a_part_of_a_name_is_a_pattern() {
         let pattern = substring_pattern(&candidate_names("json.(*Enc…shal"));
-        let regex = flamelake_model::function_series::FunctionRegex::new(&pattern).unwrap();
+        let regex = flamelake_model::function_selector::FunctionRegex::new(&pattern).unwrap();
         assert!(
             regex.is_match("encoding/json.(*encodeState).marshal") && !regex.is_match("jsonx(*Encshal"),
             "{pattern}"

@@ -4,7 +4,7 @@ use flamelake_client::overview::filters_by_trace_or_span;
 use flamelake_config::find_most_similar;
 use flamelake_model::label_name;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_model::stack_filter::StackFilter;
+use flamelake_query_model::stack_filter::StackFilter;
 use flamelake_readings::kind::{
     AmbiguousProfileType, allocation_fallback_warning, group_equivalent_profile_types, is_well_known_kind,
     resolve_profile_types,

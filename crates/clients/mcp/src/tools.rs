@@ -15,7 +15,7 @@ mod cost_over_time;
 use std::future::Future;
 
 use flamelake_config::find_most_similar;
-use flamelake_model::function_series::SelfOrTotal;
+use flamelake_query_model::function_series::SelfOrTotal;
 use rmcp::handler::server::tool::schema_for_input;
 use rmcp::model::{JsonObject, Tool, ToolAnnotations};
 use schemars::JsonSchema;

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use flamelake_model::TenantId;
 use flamelake_model::label_meaning::WellKnownLabelKind;
-use flamelake_model::recording_rule::ConfiguredRecordingRules;
-use flamelake_model::relabel::RelabelRules;
-use flamelake_model::usage_group::{UsageGroupSamplingRules, UsageGroups};
+use flamelake_tenant_rules::recording_rule::ConfiguredRecordingRules;
+use flamelake_tenant_rules::relabel::RelabelRules;
+use flamelake_tenant_rules::usage_group::{UsageGroupSamplingRules, UsageGroups};
 
 use crate::{BuiltInRelabelRulesPosition, ByteSize, ReceiverConfig, Secret, TenantPrefix};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::recording_rule::{ConfiguredRecordingRules, RecordingRuleSpec};
+use flamelake_tenant_rules::recording_rule::{ConfiguredRecordingRules, RecordingRuleSpec};
 use serde::{Deserialize, Serialize};
 
 use crate::ConfigValueType;

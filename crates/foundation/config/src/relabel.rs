@@ -1,6 +1,6 @@
 //! Relabelling rules as a configuration value: a list in YAML, or JSON in a flag.
 
-use flamelake_model::relabel::{RelabelConfig, RelabelRules};
+use flamelake_tenant_rules::relabel::{RelabelConfig, RelabelRules};
 use yaml_serde::Value;
 
 use crate::ConfigValueType;

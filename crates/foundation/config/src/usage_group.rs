@@ -1,6 +1,6 @@
 //! Usage groups and sampling as configuration values: YAML in a file, or JSON in a flag.
 
-use flamelake_model::usage_group::{UsageGroupSamplingRules, UsageGroups};
+use flamelake_tenant_rules::usage_group::{UsageGroupSamplingRules, UsageGroups};
 
 use crate::ConfigValueType;
 use crate::yaml::parse_with_underscores;

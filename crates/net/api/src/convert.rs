@@ -1,4 +1,4 @@
-//! Conversions between protobuf messages and the types of `model`.
+//! Conversions between protobuf messages and the types of `model` and `query-model`.
 
 mod answer;
 mod flamegraph;

@@ -1,6 +1,6 @@
 //! The wire formats, and the interfaces between roles:
 //!
-//! - the code generated from `proto/`, and its conversions to and from `model`
+//! - the code generated from `proto/`, and its conversions to and from `model` and `query-model`
 //! - the JSON document of flame graphs
 //! - the check whether the Go compiler accepts a profile
 //! - the traits through which roles call each other

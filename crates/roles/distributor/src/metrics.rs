@@ -4,8 +4,8 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use flamelake_model::TenantId;
-use flamelake_model::usage_group::{FALLBACK_USAGE_GROUP_NAME, UsageGroup};
 use flamelake_telemetry::OTHER_TENANTS_LABEL_VALUE;
+use flamelake_tenant_rules::usage_group::{FALLBACK_USAGE_GROUP_NAME, UsageGroup};
 use parking_lot::{Mutex, RwLock};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;

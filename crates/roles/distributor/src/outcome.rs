@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use flamelake_model::usage_group::UsageGroup;
+use flamelake_tenant_rules::usage_group::UsageGroup;
 
 use crate::costs::AcceptedProfile;
 use crate::error::{DiscardReason, PushError};
@@ -128,8 +128,8 @@ fn counts_for_usage_groups(reason: DiscardReason) -> bool {
 mod tests {
     use flamelake_config::{ConfigValueType as _, Limits};
     use flamelake_model::TenantId;
-    use flamelake_model::relabel::RelabelRules;
-    use flamelake_model::usage_group::UsageGroups;
+    use flamelake_tenant_rules::relabel::RelabelRules;
+    use flamelake_tenant_rules::usage_group::UsageGroups;
     use flamelake_testkit::FakeClock;
     use prometheus::Registry;
 

@@ -13,9 +13,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use flamelake_api::roles::{ProfileToAppend, SourceMapLookupResult};
 use flamelake_config::format_duration;
+use flamelake_debug_files::source_map::JavaScriptStackFrame;
 use flamelake_formats::ProfileContent;
 use flamelake_model::sender::SenderKind;
-use flamelake_model::source_map::JavaScriptStackFrame;
 use flamelake_model::{ProfileId, label_name};
 use flamelake_pprof::frame::ProfileFrame;
 use flamelake_pprof::{

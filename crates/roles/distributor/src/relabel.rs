@@ -1,8 +1,8 @@
 //! The relabelling rules of a push: the default rules, the sender's and the tenant's own (docs/compatibility/ingest.md#relabelling).
 
 use flamelake_config::{BuiltInRelabelRulesPosition, Limits};
-use flamelake_model::relabel::{RelabelConfig, RelabelError, RelabelOutcome, RelabelRules};
 use flamelake_model::{LabelText, label_name};
+use flamelake_tenant_rules::relabel::{RelabelConfig, RelabelError, RelabelOutcome, RelabelRules};
 
 use crate::labels;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use flamelake_config::Limits;
 use flamelake_formats::ProfileContent;
 use flamelake_model::TenantId;
-use flamelake_model::relabel::RelabelRules;
+use flamelake_tenant_rules::relabel::RelabelRules;
 
 use crate::error::{DiscardReason, PushError};
 use crate::labels;

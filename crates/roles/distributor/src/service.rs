@@ -5,8 +5,8 @@ use std::sync::Arc;
 use flamelake_api::roles::meter::UsageMeter;
 use flamelake_api::roles::{Budget, IngesterAppendApi, SourceMaps};
 use flamelake_config::LimitsSource;
-use flamelake_model::relabel::RelabelRules;
 use flamelake_runtime::clock::SharedClock;
+use flamelake_tenant_rules::relabel::RelabelRules;
 use prometheus::Registry;
 
 use crate::active_series::ActiveSeries;

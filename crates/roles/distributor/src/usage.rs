@@ -3,7 +3,7 @@
 
 use flamelake_config::Limits;
 use flamelake_formats::ProfileContent;
-use flamelake_model::usage_group::{ApplicableSamplingRule, UsageGroup, UsageGroupSamplingRules, UsageGroups};
+use flamelake_tenant_rules::usage_group::{ApplicableSamplingRule, UsageGroup, UsageGroupSamplingRules, UsageGroups};
 use serde_json::json;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 

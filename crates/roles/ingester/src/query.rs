@@ -5,8 +5,8 @@
 use flamelake_api::roles::IngesterQuery;
 use flamelake_debuginfo::{PerQuerySymbolTableLookup, SymbolisedProfileSource};
 use flamelake_model::StatusError;
-use flamelake_model::query::PartialAnswer;
 use flamelake_query_engine::{ProfileSourceError, QueryContext, execute_query_in_context};
+use flamelake_query_model::query::PartialAnswer;
 
 use crate::error::IngesterError;
 use crate::head::Head;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use flamelake_api::roles::{AppendRequest, IngesterAdminApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi};
 use flamelake_journal::{JournalConfig, LogId, LogPosition, ReplayableLogHandle};
-use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
+use flamelake_query_model::query::PartialAnswer;
 use flamelake_runtime::{SupervisorError, boxed};
 use tracing::{info, warn};
 

@@ -16,8 +16,8 @@ use std::time::Duration;
 
 use flamelake_api::roles::IngesterQuery;
 use flamelake_journal::{JournalError, LogStore, ReplayableLogHandle, open_replayable_logs};
-use flamelake_model::query::{Kind, PartialAnswer};
 use flamelake_model::{StatusError, TenantId};
+use flamelake_query_model::query::{Kind, PartialAnswer};
 use futures::StreamExt;
 use parking_lot::Mutex;
 use tracing::{info, warn};

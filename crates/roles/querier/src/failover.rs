@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::{ClusterMemberClient, IngesterQuery, IngesterQueryApi, QueryIngesterLocator};
-use flamelake_model::query::PartialAnswer;
 use flamelake_model::{ErrorCode, StatusError};
+use flamelake_query_model::query::PartialAnswer;
 use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SharedClock;
 use tracing::debug;

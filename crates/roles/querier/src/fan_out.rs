@@ -9,9 +9,9 @@ use flamelake_api::roles::{
     Allowance, IngesterMembershipSnapshot, QueryIngesterLocator, StoreGatewayApi, StoreGatewayQuery,
 };
 use flamelake_catalog::{CatalogState, WriteAheadLogRange};
-use flamelake_model::merge::ResultSizeLimits;
-use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
+use flamelake_query_model::merge::ResultSizeLimits;
+use flamelake_query_model::query::{PartialAnswer, Query};
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use futures::FutureExt as _;

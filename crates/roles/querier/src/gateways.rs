@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{ClusterMemberClient, StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery};
-use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
+use flamelake_query_model::query::{PartialAnswer, Query};
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use futures::future::{BoxFuture, try_join_all};

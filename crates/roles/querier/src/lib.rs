@@ -1,4 +1,4 @@
-//! The querier runs the queries of the public API, which the crate `query-api` has validated. It plans a query at one catalog version,
+//! The querier runs the queries of the public API, which the crate `query-frontend` has validated. It plans a query at one catalog version,
 //! queries ingesters and store-gateways, and merges their exact partial results.
 //!
 //! Guarantees:

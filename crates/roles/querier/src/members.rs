@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use flamelake_api::roles::{ClusterMemberClient, IngesterQuery, IngesterQueryApi};
-use flamelake_model::query::{PartialAnswer, Query, QueryStats};
 use flamelake_model::{ErrorCode, StatusError};
+use flamelake_query_model::query::{PartialAnswer, Query, QueryStats};
 
 use crate::failover::{FailoverDeadline, query_with_retry};
 use crate::marked::{MarkedIngesters, request_for_ingester};

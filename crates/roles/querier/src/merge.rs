@@ -1,9 +1,9 @@
 //! Merges partial answers, and moves CPU-bound work off the async threads.
 
 use flamelake_model::StatusError;
-use flamelake_model::merge::QueryResultMerger;
-use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_pprof::PprofMerger;
+use flamelake_query_model::merge::QueryResultMerger;
+use flamelake_query_model::query::{PartialAnswer, Query};
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 
 use crate::error::QuerierError;

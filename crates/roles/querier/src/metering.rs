@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::meter::UsageMeter;
-use flamelake_model::query::{Query, QueryStats};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{TenantId, label_name};
+use flamelake_query_model::query::{Query, QueryStats};
 use parking_lot::Mutex;
 
 /// The meter of one request.

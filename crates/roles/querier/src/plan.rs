@@ -13,10 +13,10 @@ use async_trait::async_trait;
 use flamelake_api::roles::{IngesterQuery, StoreGatewayQuery, WalFlushWatermark};
 use flamelake_catalog::{BlockMeta, CatalogState, CatalogStore, PartitionList, ServiceNamesInSelector, Ulid};
 use flamelake_model::hourly::HourlySumsBlock as _;
-use flamelake_model::query::{Kind, PartialAnswer, PartialResult, Query, QueryStats, Reads, Selection, TimeSpan};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{StatusError, TenantId, TimestampNs, label_name};
+use flamelake_query_model::query::{Kind, PartialAnswer, PartialResult, Query, QueryStats, Reads, Selection, TimeSpan};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 
 use crate::marked::MarkedIngesters;
@@ -323,9 +323,8 @@ impl<'a> BlockFilter<'a> {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::query::kind;
-    use flamelake_model::query::{ExemplarKind, SampleFilter};
     use flamelake_model::{ErrorCode, TimeRange, TimestampMs};
+    use flamelake_query_model::query::{ExemplarKind, SampleFilter, kind};
 
     use super::*;
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use flamelake_api::roles::IngesterQuery;
 use flamelake_catalog::CatalogState;
-use flamelake_model::query::QueryStats;
 use flamelake_model::{StatusError, TenantId, TimestampNs};
+use flamelake_query_model::query::QueryStats;
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 

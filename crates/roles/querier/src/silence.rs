@@ -1,9 +1,9 @@
 //! A cheap check for whether a tenant has no profiles in a time range. If so, its recording rules need not be evaluated.
 
 use flamelake_api::roles::{IngesterMembershipSnapshot, ProfileAbsenceQuery};
-use flamelake_model::query::{PartialResult, Query, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TimeRange, TimestampMs, TimestampNs};
+use flamelake_query_model::query::{PartialResult, Query, Selection, kind};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 
 use crate::fan_out::FanOut;

@@ -8,9 +8,9 @@ use flamelake_api::roles::TenantAllowance;
 use flamelake_model::TenantId;
 use flamelake_model::label_name::TENANT_ID;
 use flamelake_model::process::tenant_fingerprint;
-use flamelake_model::query::{Kind, PartialResult, Query, TenantLabel, kind};
 use flamelake_model::selector::Selector;
-use flamelake_model::stack_filter::StackFilter;
+use flamelake_query_model::query::{Kind, PartialResult, Query, TenantLabel, kind};
+use flamelake_query_model::stack_filter::StackFilter;
 
 /// The rules with which tenants declare functions to be their own code or libraries. They are keyed by tenant and then by service name,
 /// because two tenants can have services of the same name.

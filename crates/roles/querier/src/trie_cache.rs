@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use flamelake_model::top_k::{CallTrie, CallTrieHash, KnownTries, SumSet};
+use flamelake_call_tree::top_k::{CallTrie, CallTrieHash, KnownTries, SumSet};
 use flamelake_model::{TenantId, TenantLives};
 use flamelake_runtime::cache::{Cache, CacheValue, Evicts};
 use parking_lot::Mutex;
@@ -87,8 +87,8 @@ impl Drop for RemovalWatch<'_> {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::top_k::TrieSum;
-    use flamelake_model::tree::Tree;
+    use flamelake_call_tree::top_k::TrieSum;
+    use flamelake_call_tree::tree::Tree;
 
     use super::*;
 

@@ -11,14 +11,14 @@ use std::any::Any;
 use std::sync::{Arc, Weak};
 
 use flamelake_block::meta::{BlockMeta, Ulid};
+use flamelake_call_tree::top_k::CallTrie;
 use flamelake_debuginfo::PerQuerySymbolTableLookup;
-use flamelake_model::query::{CachedBlocks, Kind, PartialAnswer, PartialResult, Query, Reads, SumDetail, kind};
-use flamelake_model::top_k::CallTrie;
 use flamelake_model::{MINUTE_MS, StatusError, TimeRange, TimestampMs, TimestampNs, label_name};
 use flamelake_query_engine::{
     BlocksKey, BuiltServiceSum, CacheKey, CacheableQueryResult, Keyed, QueryCacheHandle, ServiceSum, ServiceSumBuilder,
     query_needs_symbols,
 };
+use flamelake_query_model::query::{CachedBlocks, Kind, PartialAnswer, PartialResult, Query, Reads, SumDetail, kind};
 use foldhash::HashMap;
 use parking_lot::Mutex;
 

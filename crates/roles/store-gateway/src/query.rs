@@ -7,12 +7,12 @@ use flamelake_api::roles::{CoreUser, StoreGatewayQuery};
 use flamelake_block::meta::{BlockMeta, PartitionMeta, Ulid};
 use flamelake_block::reader::{BlockReader, READ_AHEAD_BYTES_MAX};
 use flamelake_debuginfo::{PerQuerySymbolTableLookup, SymbolisedProfileSource};
-use flamelake_model::query::{PartialAnswer, Query, Reads};
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampMs, TimestampNs, label_name};
 use flamelake_query_engine::{
     BlockReadPlan, BuiltServiceSum, PartitionSubsetView, ProfileSourceError, QueryContext, ServiceSumBuilder,
     execute_query, execute_query_in_context, partitions_with_cached_call_trees,
 };
+use flamelake_query_model::query::{PartialAnswer, Query, Reads};
 use flamelake_runtime::fair::{JobId, PermitGatedFuture};
 use futures::FutureExt as _;
 use futures::future::try_join_all;

@@ -13,7 +13,7 @@ use flamelake_api::flamelake::storegateway::v1::store_gateway_service_server::{
 use flamelake_api::roles::{StoreGatewayApi, StoreGatewayQuery};
 use flamelake_api::{QueryAnswerChunkAssembler, TableEncoding, encode_answer_as_chunks};
 use flamelake_model::StatusError;
-use flamelake_model::query::PartialAnswer;
+use flamelake_query_model::query::PartialAnswer;
 use flamelake_rpc::code::to_grpc_status;
 use flamelake_rpc::large_answers;
 use flamelake_rpc::peer::{self, PeerChannels};

@@ -1,8 +1,8 @@
 //! Merges the partial answers of one query, and counts the growing result against the query's memory budget.
 
 use flamelake_model::StatusError;
-use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_query_engine::PartialAnswerMerger;
+use flamelake_query_model::query::{PartialAnswer, Query};
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 
 use crate::error::StoreGatewayError;

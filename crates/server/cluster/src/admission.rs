@@ -8,8 +8,8 @@ use async_trait::async_trait;
 use flamelake_api::roles::{
     AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
 };
-use flamelake_model::query::PartialAnswer;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
+use flamelake_query_model::query::PartialAnswer;
 use flamelake_ring::RingHandle;
 
 /// Whether this process's ingester accepts pushes. The code that joins and leaves the cluster sets this state, and every push checks it.
@@ -140,10 +140,9 @@ impl IngesterAdminApi for AdmittingIngester {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::query::kind;
-    use flamelake_model::query::{Query, QueryStats, Selection};
     use flamelake_model::selector::Selector;
     use flamelake_model::{TimeRange, TimestampMs};
+    use flamelake_query_model::query::{Query, QueryStats, Selection, kind};
     use flamelake_ring::{InMemoryMemberStore, Ring, RingConfig, RingDeps};
     use flamelake_runtime::clock::SystemClock;
     use flamelake_runtime::query_memory::QueryMemoryAccount;

@@ -26,7 +26,7 @@ const PUSHES: &[&str] = &[
     "/pyroscope/ingest",
     "/v1development/profiles",
 ];
-/// Their handlers do all their work in `QueryApi::run`. They are named one by one, so that a new route is not taken for such a handler.
+/// Their handlers do all their work in `QueryFrontend::run`. They are named one by one, so that a new route is not taken for such a handler.
 const QUERIES: &[&str] = &[
     "/api/v1/compare",
     "/api/v1/functions",

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use addr2line::Context;
 use addr2line::gimli::{self, EndianSlice, RunTimeEndian};
 use bytes::Bytes;
-use flamelake_model::dwz::{
+use flamelake_debug_files::dwz::{
     SupplementaryDebugFileLink, debug_sup_checksum_or_build_id, find_appended_dwz_supplement_file,
 };
 use flamelake_rpc::RequestMemoryAccount;

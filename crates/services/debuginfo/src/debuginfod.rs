@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flamelake_config::mask_url_credentials;
+use flamelake_debug_files::dwz::append_dwz_supplement_file;
 use flamelake_model::TenantId;
-use flamelake_model::dwz::append_dwz_supplement_file;
 use flamelake_outgoing::{HttpOptions, RedirectPolicy, read_body_within_limit};
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;

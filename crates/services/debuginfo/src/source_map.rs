@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{SourceMapLookupResult, SourceMaps};
-use flamelake_model::source_map::{JavaScriptStackFrame, source_map_id};
+use flamelake_debug_files::source_map::{JavaScriptStackFrame, source_map_id};
 use flamelake_model::{StatusError, TenantId};
 use futures::FutureExt as _;
 use percent_encoding::percent_decode_str;

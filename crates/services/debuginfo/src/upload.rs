@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use flamelake_api::debuginfo::v1alpha1 as v1;
 use flamelake_api::roles::UploadQuota;
-use flamelake_model::source_map::source_map_content_hash;
+use flamelake_debug_files::source_map::source_map_content_hash;
 use flamelake_model::{ErrorCode, HasErrorCode as _, StatusError, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_rpc::RequestMemoryAccount;

@@ -30,15 +30,15 @@ use flamelake_detection::finding::{
     Dismissal, Ending, Finding, FindingKind, FindingState, Release, ReleaseVerdict, TroubleKind,
 };
 use flamelake_detection::watch::TimeSpan;
-use flamelake_model::coverage::Coverage;
 use flamelake_model::process::SampleLabelNamesByService;
-use flamelake_model::query::{PartialResult, Query, Selection};
 use flamelake_model::selector::Selector;
 use flamelake_model::{
     DAY_MS, HOUR_MS, Labels, MINUTE_MS, PossiblyIncompleteAnswer, StatusError, TenantId, TimeRange, TimestampMs,
 };
 use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
+use flamelake_query_model::coverage::Coverage;
+use flamelake_query_model::query::{PartialResult, Query, Selection};
 use flamelake_testkit::FakeClock;
 use flamelake_wire::pushes::Arrivals;
 use futures::future::join_all;

@@ -4,8 +4,8 @@
 use std::fmt::{self, Write as _};
 
 use flamelake_model::label_name;
-use flamelake_model::recording_rule::is_valid_prometheus_label_name;
 use flamelake_model::selector::{MatchOp, Matcher, quote};
+use flamelake_tenant_rules::recording_rule::is_valid_prometheus_label_name;
 
 use crate::functions::Function;
 use crate::kind::Kind;

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::{ProfileTotalsQuery, ProfileTotalsReader, SeriesGroupAggregate};
-use flamelake_model::recording_rule::RecordingRuleQuery;
 use flamelake_model::{ErrorCode, Label, PossiblyIncompleteAnswer, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
+use flamelake_tenant_rules::recording_rule::RecordingRuleQuery;
 use futures::{StreamExt as _, stream};
 
 use crate::rule::Rule;

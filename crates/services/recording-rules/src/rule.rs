@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use flamelake_api::settings::v1;
 use flamelake_api::types::v1::LabelPair;
 use flamelake_model::StatusError;
-use flamelake_model::recording_rule::RecordingRuleSpec;
+use flamelake_tenant_rules::recording_rule::RecordingRuleSpec;
 use serde::{Deserialize, Serialize};
 
 /// A rule in its stored form.

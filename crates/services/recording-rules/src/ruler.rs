@@ -10,11 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_config::LimitsSource;
-use flamelake_model::recording_rule::is_static_rule_id;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::{DocumentVersionId, VersionWriteOutcome};
 use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SharedClock;
+use flamelake_tenant_rules::recording_rule::is_static_rule_id;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet};

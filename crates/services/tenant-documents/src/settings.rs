@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_api::settings::v1;
-use flamelake_model::stack_filter::{OWN_CODE_SETTING_PREFIX, StackFilter};
 use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLives};
 use flamelake_object_storage::{Bucket, VersionedTenantDocument};
+use flamelake_query_model::stack_filter::{OWN_CODE_SETTING_PREFIX, StackFilter};
 use flamelake_rpc::{MethodIdempotence, RpcRouter};
 use flamelake_runtime::clock::SharedClock;
 use serde::{Deserialize, Serialize};

@@ -11,7 +11,7 @@
 
 use std::ops::RangeInclusive;
 
-use flamelake_model::coverage::PushSummary;
+use flamelake_model::push_summary::PushSummary;
 use flamelake_model::{HOUR_MS, MINUTE_MS, TimestampMs, TimestampNs};
 
 use crate::meta::PartitionMeta;

@@ -12,9 +12,9 @@ use flamelake_block::reader::{
 };
 use flamelake_block::sums::PrecomputedSumsKind;
 use flamelake_model::TimestampNs;
-use flamelake_model::query::{Query, Reads, SampleFilter, SumDetail};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
+use flamelake_query_model::query::{Query, Reads, SampleFilter, SumDetail};
 use flamelake_runtime::boxed;
 use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
 use futures::FutureExt as _;

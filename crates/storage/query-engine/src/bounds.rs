@@ -1,6 +1,6 @@
 //! Checks the size limits of a query result while a block or an ingester's memory is being read, so that an oversized query fails early.
 
-use flamelake_model::merge::ResultSizeLimits;
+use flamelake_query_model::merge::ResultSizeLimits;
 
 use crate::ProfileSourceError;
 

@@ -1,8 +1,8 @@
 //! The keys of the values that the engine caches.
 
-use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::query::Query;
-use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
+use flamelake_model::function_selector::FunctionRegex;
+use flamelake_query_model::query::Query;
+use flamelake_query_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_symbols::SymbolTableId;
 
 use crate::result_cache::CacheKey;

@@ -15,11 +15,12 @@ use std::collections::{BTreeSet, HashMap};
 use std::hash::BuildHasher as _;
 
 use flamelake_block::sums::{BucketedTimeRange, ProfileTotalsReadPlan, ProfileTotalsRow, ProfileTotalsSectionId};
-use flamelake_model::coverage::{Coverage, ProcessCoverage, PushSummary};
 use flamelake_model::hourly;
 use flamelake_model::process::SampleLabelNamesByService;
-use flamelake_model::query::{Query, QueryStats, SampleFilter, kind};
+use flamelake_model::push_summary::PushSummary;
 use flamelake_model::rows::ProfileRow;
+use flamelake_query_model::coverage::{Coverage, ProcessCoverage};
+use flamelake_query_model::query::{Query, QueryStats, SampleFilter, kind};
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use flamelake_runtime::yield_to_other_tasks;
 use foldhash::fast::RandomState;

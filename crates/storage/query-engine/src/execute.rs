@@ -2,7 +2,7 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
-use flamelake_model::query::{Kind, PartialAnswer, Query, QueryStats, TimeSpan};
+use flamelake_query_model::query::{Kind, PartialAnswer, Query, QueryStats, TimeSpan};
 use flamelake_runtime::boxed;
 
 use crate::id_filter::IdFilteredSource;

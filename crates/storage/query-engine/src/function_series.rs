@@ -10,10 +10,11 @@ mod cells;
 
 use std::sync::Arc;
 
-use flamelake_model::function_series::{FunctionSelector, FunctionSeriesResult};
-use flamelake_model::query::{Query, QueryStats, SampleFilter, kind};
+use flamelake_call_tree::top_k::SelfAndTotalCalculator;
+use flamelake_model::function_selector::FunctionSelector;
 use flamelake_model::rows::SampleBatch;
-use flamelake_model::top_k::SelfAndTotalCalculator;
+use flamelake_query_model::function_series::FunctionSeriesResult;
+use flamelake_query_model::query::{Query, QueryStats, SampleFilter, kind};
 use flamelake_runtime::query_memory::MemoryReservation;
 use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
 use flamelake_symbols::SymbolSource;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchResult};
 use flamelake_model::label_name;
-use flamelake_model::query::{Query, kind};
+use flamelake_query_model::function_index::{FunctionOccurrence, FunctionSearchResult};
+use flamelake_query_model::query::{Query, kind};
 use flamelake_runtime::yield_to_other_tasks;
 
 use crate::select::{SelectedPartition, SeriesFilter, select_series};

@@ -5,7 +5,7 @@
 use std::hash::BuildHasher as _;
 
 use flamelake_model::Labels;
-use flamelake_model::coverage::GroupByValues;
+use flamelake_query_model::coverage::GroupByValues;
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 

@@ -3,19 +3,19 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use flamelake_model::heatmap::{
-    HEATMAP_DOTS_MAX, HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey,
-};
-use flamelake_model::query::{Query, QueryStats, kind};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch};
 use flamelake_model::{Labels, ProfileId, TimestampNs};
+use flamelake_query_model::heatmap::{
+    HEATMAP_DOTS_MAX, HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey,
+};
+use flamelake_query_model::query::{Query, QueryStats, kind};
+use flamelake_runtime::yield_to_other_tasks;
 
 use crate::bounds::check_dots;
 use crate::groups::Groups;
 use crate::labels::without_annotations;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_series};
 use crate::{ProfileSource, ProfileSourceError};
-use flamelake_runtime::yield_to_other_tasks;
 
 /// Returns one dot per profile or span. The dots are grouped by the values of the query's `group_by` labels, and the groups are sorted.
 pub(crate) async fn query_heatmap(

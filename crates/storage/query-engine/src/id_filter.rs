@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_model::TimestampNs;
-use flamelake_model::query::{Query, Reads};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::sample_ids::{CorrelationIdMatcher, CorrelationIds};
+use flamelake_query_model::query::{Query, Reads};
 use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
 
 use crate::{CacheKey, PartitionInfo, ProfileSource, ProfileSourceError};

@@ -6,9 +6,9 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_model::query::{Query, Reads};
-use flamelake_model::service_list::{labels_from_service_and_type, labels_if_query_lists_services};
 use flamelake_model::{Label, Labels, empty_profile, label_name};
+use flamelake_query_model::query::{Query, Reads};
+use flamelake_query_model::service_list::{labels_from_service_and_type, labels_if_query_lists_services};
 
 use crate::bounds::{check_label_sets, check_label_strings};
 use crate::groups::Groups;

@@ -3,7 +3,7 @@
 //!
 //! The new leaf of every call path is computed once per partition, so each regular expression is tested only once for each function name.
 
-use flamelake_model::function_series::FunctionRegex;
+use flamelake_model::function_selector::FunctionRegex;
 use flamelake_symbols::SymbolSource;
 
 use crate::call_site::CallSite;

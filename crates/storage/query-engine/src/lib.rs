@@ -2,7 +2,7 @@
 //! rows, aggregates by integer ids, and resolves names last.
 //!
 //! The engine does no I/O of its own, and does not know the API's message types. For each source it returns an exact partial result, as
-//! `model::query` defines it. The merged result therefore does not depend on how rows are spread over sources.
+//! `query-model` defines it. The merged result therefore does not depend on how rows are spread over sources.
 //!
 //! The time for a query grows with the number of rows in its range, and with the size of the function trees that it touches. Deep stacks do
 //! not add a cost per sample. Label queries never read rows (docs/design/queries.md#a-query).

@@ -10,10 +10,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use flamelake_model::query::{Query, QueryStats, Reads, SampleFilter, SumDetail};
+use flamelake_call_tree::top_k::{CallTrie, TrieSum};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
-use flamelake_model::top_k::{CallTrie, TrieSum};
 use flamelake_model::{TimestampMs, label_name};
+use flamelake_query_model::query::{Query, QueryStats, Reads, SampleFilter, SumDetail};
 use flamelake_runtime::boxed;
 use flamelake_symbols::SymbolSource;
 

@@ -7,13 +7,14 @@ mod used_stacks;
 use std::collections::HashSet;
 
 use flamelake_model::ProfileId;
-use flamelake_model::query::{Query, QueryStats, SampleFilter, kind};
 use flamelake_model::rows::ProfileRow;
 use flamelake_pprof::frame::Line;
 use flamelake_pprof::{
     FunctionToIntern, MappingDescriptor, MappingRef, PprofBuilder, ProfileTimeMetadata, is_go_generic_instantiation,
 };
+use flamelake_query_model::query::{Query, QueryStats, SampleFilter, kind};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
+use flamelake_runtime::yield_to_other_tasks;
 use flamelake_symbols::{FunctionAndLineNumber, SymbolDetailLevel, SymbolSource};
 
 use self::filtered::FilteredExport;
@@ -24,7 +25,6 @@ use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_ser
 use crate::shown_stacks::{KeptCallPaths, TruncatedStacks};
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{ProfileSource, ProfileSourceError};
-use flamelake_runtime::yield_to_other_tasks;
 
 /// Returns an uncompressed `google.v1.Profile`, or no bytes if nothing matched.
 pub(crate) async fn export_pprof(

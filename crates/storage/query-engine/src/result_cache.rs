@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use flamelake_call_tree::top_k::CallTrie;
 use flamelake_model::TenantId;
-use flamelake_model::top_k::CallTrie;
 use flamelake_runtime::cache::{Cache, CacheValue, Evicts, Moment, SharedPart};
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_128;

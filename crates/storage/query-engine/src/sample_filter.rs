@@ -1,8 +1,8 @@
 //! Filters rows: profiles by their id, and samples by their span and trace ids.
 
 use flamelake_model::ProfileId;
-use flamelake_model::query::SampleFilter;
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch};
+use flamelake_query_model::query::SampleFilter;
 
 /// The profile, span and trace ids of a [`SampleFilter`], sorted for binary search. The filter's condition on the call path is not part of
 /// this type, and is tested per stack.

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use flamelake_block::sums::{BucketedTimeRange, PrecomputedSumsKind, ProcessPooling};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
-use flamelake_model::query::{Query, Reads, Selection, SumDetail, kind};
 use flamelake_model::rows::SeriesLabelsAndTimeRange;
 use flamelake_model::sample_ids::{CorrelationIdMatcher, may_have_matching_samples};
 use flamelake_model::selector::Matcher;
 use flamelake_model::series_traits::ProfileTypeHash;
 use flamelake_model::{TimestampNs, empty_profile, label_name};
+use flamelake_query_model::query::{Query, Reads, Selection, SumDetail, kind};
 use flamelake_runtime::yield_to_other_tasks;
 
 use crate::sample_filter::RowFilter;

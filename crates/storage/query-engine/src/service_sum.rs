@@ -7,11 +7,11 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_model::query::{PartialAnswer, Query, QueryStats, SampleFilter, Selection, kind};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, TimeRange, TimestampNs, label_name};
+use flamelake_query_model::query::{PartialAnswer, Query, QueryStats, SampleFilter, Selection, kind};
 use flamelake_runtime::{boxed, yield_to_other_tasks};
 use flamelake_symbols::{SymbolDetailLevel, SymbolSource, SymbolTable, SymbolTableSnapshot};
 use parking_lot::Mutex;

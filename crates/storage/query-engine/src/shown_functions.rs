@@ -5,13 +5,12 @@
 
 use std::sync::Arc;
 
-use flamelake_model::query::{QueryStats, SampleFilter};
-use flamelake_model::stack_filter::StackFilter;
-use flamelake_model::top_k::{CallTrie, RowsOfTrie};
+use flamelake_call_tree::top_k::{CallTrie, RowsOfTrie};
+use flamelake_query_model::query::{QueryStats, SampleFilter};
+use flamelake_query_model::stack_filter::StackFilter;
 use flamelake_runtime::yield_to_other_tasks;
-use flamelake_symbols::{
-    HiddenFunctions, StackFilterLocationMatcher, StackFilterProgress, SymbolDetailLevel, SymbolTableId,
-};
+use flamelake_stack_filtering::{HiddenFunctions, StackFilterLocationMatcher, StackFilterProgress};
+use flamelake_symbols::{SymbolDetailLevel, SymbolTableId};
 
 use crate::cache_keys::{PartitionSumKey, StackFilterKey};
 use crate::select::SelectedPartition;

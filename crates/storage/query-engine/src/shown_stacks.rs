@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use flamelake_model::top_k::Treetop;
+use flamelake_call_tree::top_k::Treetop;
 use flamelake_symbols::SymbolSource;
 
 use crate::call_site::CallSite;

@@ -6,14 +6,13 @@
 
 use std::sync::Arc;
 
-use flamelake_model::query::SampleFilter;
-use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
-use flamelake_model::top_k::CallTrie;
+use flamelake_call_tree::top_k::CallTrie;
+use flamelake_query_model::query::SampleFilter;
+use flamelake_query_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use flamelake_runtime::yield_to_other_tasks;
-use flamelake_symbols::{
-    FilteredCallTree, StackFilterLocationMatcher, StackFilterProgress, SymbolDetailLevel, SymbolSource,
-};
+use flamelake_stack_filtering::{FilteredCallTree, StackFilterLocationMatcher, StackFilterProgress};
+use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
 
 use crate::cache_keys::{StackFilterKey, TrieKey};
 use crate::select::SelectedPartition;

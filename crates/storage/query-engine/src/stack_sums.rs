@@ -5,13 +5,13 @@ use std::ops::RangeInclusive;
 
 use flamelake_block::sums::BucketedTimeRange;
 use flamelake_model::TimestampNs;
-use flamelake_model::query::{QueryStats, SampleFilter};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch};
+use flamelake_query_model::query::{QueryStats, SampleFilter};
+use flamelake_runtime::yield_to_other_tasks;
 
 use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter};
 use crate::{ProfileSource, ProfileSourceError};
-use flamelake_runtime::yield_to_other_tasks;
 
 /// The sums move to a dense array when more than `1 / DENSE_SHARE` of all stacks have a value (docs/design/queries.md#tries-and-sums).
 const DENSE_SHARE: u32 = 16;

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use flamelake_model::query::{FunctionSelector, Query, QueryStats, kind};
-use flamelake_model::table::{FunctionTable, RowsBuilder};
-use flamelake_model::top_k::CallTrie;
+use flamelake_call_tree::table::{FunctionTable, RowsBuilder};
+use flamelake_call_tree::top_k::CallTrie;
+use flamelake_model::function_selector::FunctionSelector;
+use flamelake_query_model::query::{Query, QueryStats, kind};
 use flamelake_runtime::yield_to_other_tasks;
 
 use crate::partition_sum::PartitionSumReader;

@@ -8,16 +8,16 @@ mod function_index;
 mod function_series;
 mod stack_filter;
 
-use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind};
-use flamelake_model::query::kind::GoPgoOptions;
-use flamelake_model::query::{
+use flamelake_call_tree::tree::Tree;
+use flamelake_model::function_selector::FunctionRegex;
+use flamelake_model::selector::Selector;
+use flamelake_model::{Labels, ProfileId, ProfileType, TimeRange, TimestampMs, label_name};
+use flamelake_query_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind};
+use flamelake_query_model::query::kind::GoPgoOptions;
+use flamelake_query_model::query::{
     ExemplarKind, FunctionSeriesQuery, HeatmapQuery, PartialAnswer, PartialResult, PartialTimeSeries, Query,
     SampleFilter, Selection, TimeSeriesQuery, kind,
 };
-use flamelake_model::selector::Selector;
-use flamelake_model::tree::Tree;
-use flamelake_model::{Labels, ProfileId, ProfileType, TimeRange, TimestampMs, label_name};
 use futures::executor::block_on;
 use proptest::prelude::*;
 

@@ -7,9 +7,10 @@ mod points;
 
 use std::collections::HashMap;
 
-use flamelake_model::query::{ExemplarKind, PartialTimeSeries, Query, QueryStats, SampleFilter, Selection, kind};
 use flamelake_model::rows::{ProfileRow, SeriesLabelsAndTimeRange};
 use flamelake_model::{ProfileId, hourly};
+use flamelake_query_model::query::{ExemplarKind, PartialTimeSeries, Query, QueryStats, SampleFilter, Selection, kind};
+use flamelake_runtime::yield_to_other_tasks;
 use foldhash::fast::RandomState;
 
 use self::points::GroupPoints;
@@ -23,7 +24,6 @@ use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_ser
 use crate::stack_filter::function_tree;
 use crate::stack_sums::unknown_stack_error;
 use crate::{ProfileSource, ProfileSourceError, QueryContext};
-use flamelake_runtime::yield_to_other_tasks;
 
 /// Returns one time series for each combination of `group_by` label values, sorted by those values.
 pub(crate) async fn query_time_series(

@@ -1,7 +1,7 @@
 //! Collects the partition sums that make up a call tree.
 
-use flamelake_model::query::{Query, QueryStats, kind};
-use flamelake_model::top_k::SumSet;
+use flamelake_call_tree::top_k::SumSet;
+use flamelake_query_model::query::{Query, QueryStats, kind};
 use flamelake_runtime::yield_to_other_tasks;
 
 use crate::partition_sum::PartitionSumReader;

@@ -8,20 +8,18 @@ use flamelake_block::meta::Ulid;
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, BlockWriter, block_folder};
-use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::query::{
-    FunctionSelector, FunctionSeriesResult, PartialResult, Query, SampleFilter, Selection, kind,
-};
+use flamelake_call_tree::tree::Tree;
+use flamelake_model::function_selector::{FunctionRegex, FunctionSelector};
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
-use flamelake_model::stack_filter::StackFilter;
-use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
 use flamelake_pprof::frame::ProfileFrame;
 use flamelake_query_engine::{
     QueryContext, SharedQueryResultCache, execute_query, execute_query_in_context, partitions_with_cached_call_trees,
 };
+use flamelake_query_model::query::{FunctionSeriesResult, PartialResult, Query, SampleFilter, Selection, kind};
+use flamelake_query_model::stack_filter::StackFilter;
 use flamelake_symbols::SymbolTable;
 use flamelake_testkit::{ProfileFrameBuilder, seeded_rng};
 use rand::RngExt;

@@ -8,9 +8,7 @@ mod table;
 mod snapshot;
 mod interner;
 mod append;
-mod filter;
 
-pub use filter::{FilteredCallTree, HiddenFunctions, StackFilterLocationMatcher, StackFilterProgress};
 pub use flamelake_pprof::unsymbolised_frame_name;
 pub use snapshot::SymbolTableSnapshot;
 pub use source::{

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use flamelake_model::top_k::CallTrie;
+use flamelake_call_tree::top_k::CallTrie;
 
 /// A function, with its strings resolved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,9 +13,9 @@ use flamelake_api::roles::{
 use flamelake_catalog::{CatalogError, CatalogState, CatalogStore, Commit, StoredCommit, UnflushedRowsMarker};
 use flamelake_journal::log::{ReplayableLog, SegmentPutError, SegmentStream, WritableLog};
 use flamelake_journal::{JournalError, JournalMetrics, LogId, LogStore};
-use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::Bucket;
+use flamelake_query_model::query::PartialAnswer;
 use flamelake_runtime::clock::SharedClock;
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;

@@ -9,8 +9,8 @@ use flamelake_api::roles::{
     AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi, StoreGatewayApi,
 };
 use flamelake_cluster::{KnownIngester, MemberConnector, VersionedIngesterList};
-use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
+use flamelake_query_model::query::PartialAnswer;
 use flamelake_ring::ClusterMemberRecord;
 use flamelake_runtime::clock::SharedClock;
 use tokio::sync::oneshot;

@@ -14,8 +14,9 @@ use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps};
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
+use flamelake_pyroscope_api::PyroscopeApi;
 use flamelake_querier::{Querier, QuerierConfig, QuerierDeps};
-use flamelake_query_api::{QueryApi, QueryApiDeps};
+use flamelake_query_frontend::{QueryFrontend, QueryFrontendDeps};
 use flamelake_ring::{ClusterRole, MemberId, MemberIdentity, Ring, RingConfig, RingDeps};
 use flamelake_rpc::TenancyMode;
 use flamelake_runtime::clock::SharedClock;
@@ -211,16 +212,14 @@ impl ProcessContext {
             registry: registry.clone(),
         };
         let config = QuerierConfig { timeout: Duration::from_secs(30), ..QuerierConfig::default() };
-        let api = QueryApi::new(QueryApiDeps {
+        let frontend = QueryFrontend::new(QueryFrontendDeps {
             limits: Arc::clone(&deps.limits),
-            promql_samples_max: config.promql_samples_max,
-            kept_paths_bytes_max: 0,
             executor: Arc::new(Querier::new(config, deps)),
             clock: Arc::clone(&self.clock),
             registry,
             budget: Budget::without_memory_limit(),
         });
-        let read = api.http_routes(TenancyMode::Multi);
+        let read = PyroscopeApi::new(frontend).http_routes(TenancyMode::Multi);
         self.serve(&cluster, None);
         self.endpoints.set_front(FrontEnd { write: Arc::new(write), admin: cluster.members(), read });
         self.run_member(lifecycle, &cluster, None, stop).await

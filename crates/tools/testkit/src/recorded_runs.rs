@@ -3,7 +3,7 @@
 
 use std::io::Read as _;
 
-use flamelake_model::tree::Tree;
+use flamelake_call_tree::tree::Tree;
 
 /// The stacks of one profile, with their stored values.
 pub type RecordedRun = Vec<(String, i64)>;

@@ -25,7 +25,7 @@ mod headline;
 mod markdown;
 mod picture;
 
-use flamelake_model::function_series::SelfOrTotal;
+use flamelake_query_model::function_series::SelfOrTotal;
 use flamelake_readings::amount::{add_sign, format_aggregated_value};
 pub use flamelake_readings::percent::format_percent_change;
 use flamelake_readings::percent::{format_percent, sign};

@@ -14,7 +14,7 @@ mod text;
 
 use std::cmp::Ordering;
 
-use flamelake_model::tree::Tree;
+use flamelake_call_tree::tree::Tree;
 use flamelake_readings::amount::format_aggregated_value;
 use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod};
 use serde::Serialize;

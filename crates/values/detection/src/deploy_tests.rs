@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use flamelake_call_tree::tree::{InputTreeNode, Tree};
 use flamelake_comparison::compare::{
     Comparison, ComparisonParameters, ComparisonRowScope, ComparisonSideCosts, ComparisonTable, ProcessCost,
     ProfileComparisonOptions, TIME_SLICES_MAX, compare_profile_sets,
 };
 use flamelake_model::Labels;
 use flamelake_model::selector::Selector;
-use flamelake_model::tree::{InputTreeNode, Tree};
 use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod};
 use flamelake_testkit::recorded_runs::{read_recording, to_trees};
 use rand::rngs::StdRng;

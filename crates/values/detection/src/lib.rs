@@ -1,7 +1,7 @@
 //! The rules that find faults in the profiles of a service.
 //!
 //! `incident` judges the last minutes, `watch` judges releases and hours, and `waste` knows common ways to waste CPU time. `finding` and
-//! `overview` have the results as the API sends them. The crate does no I/O: `flamelake_query_api` and `flamelake_findings` run the queries.
+//! `overview` have the results as the API sends them. The crate does no I/O: `flamelake_overview` and `flamelake_findings` run the queries.
 
 pub mod incident;
 pub mod watch;

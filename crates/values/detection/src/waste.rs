@@ -4,9 +4,10 @@ mod rules;
 
 use std::collections::{BTreeMap, HashMap};
 
-use flamelake_model::frame_kind::{FrameKind, is_one_of_functions};
-use flamelake_model::package::{CodeOrigin, origin_of};
-use flamelake_model::tree::Tree;
+use flamelake_call_tree::tree::Tree;
+use flamelake_frame_kinds::frame_kind::{FrameKind, is_one_of_functions};
+use flamelake_frame_kinds::package::origin_of;
+use flamelake_frame_names::code_origin::CodeOrigin;
 use flamelake_readings::amount::format_aggregated_value;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

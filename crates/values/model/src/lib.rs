@@ -1,6 +1,7 @@
-//! The value types that all parts of Flamelake share: tenants, labels, selectors, profile types, time, trees, series and queries.
+//! The basic types that all parts of Flamelake share: tenants, labels, selectors, profile types, time, rows and errors.
 //!
-//! This crate has no I/O and no async code. The types for network messages and stored data are in the crates `api`, `block` and `journal`.
+//! An edit here rebuilds nearly every crate, so a type that only some crates need belongs elsewhere. This crate has no I/O and no async
+//! code. The types for network messages and stored data are in the crates `api`, `block` and `journal`.
 
 mod excerpt;
 mod decimal;
@@ -16,46 +17,20 @@ pub mod label_meaning;
 mod profile_type;
 pub mod empty_profile;
 mod profile_id;
-mod sorted;
 pub mod quotes;
 pub mod text_repair;
 pub mod json_repair;
 pub mod selector;
 pub mod sample_ids;
-pub mod relabel;
-pub mod usage_group;
-pub mod recording_rule;
 pub mod rows;
-pub mod tree;
-pub mod flamegraph;
-pub mod flamegraph_diff;
-pub mod top_k;
 pub mod process;
 pub mod sender;
 pub mod series_traits;
-pub mod frame_kind;
-pub mod package;
-pub mod unnamed_frame;
-pub mod frame_name;
-pub mod java_name;
-pub mod source_map;
-pub mod dwz;
-pub mod stack_filter;
-mod selection;
-mod result_limits;
-pub mod query;
-pub mod service_list;
 mod answer;
-pub mod time_series;
-pub mod coverage;
 pub mod cpu_claim;
+pub mod push_summary;
 pub mod hourly;
-mod function_regex;
-pub mod function_series;
-pub mod table;
-pub mod function_index;
-pub mod heatmap;
-pub mod merge;
+pub mod function_selector;
 
 pub use answer::PossiblyIncompleteAnswer;
 pub use decimal::multiply_decimal_floor;

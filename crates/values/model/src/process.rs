@@ -10,6 +10,16 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{Label, Labels, label_name};
 
+/// The label that marks a *pool*: several processes of one service that are reported as a single process. They are profiled without pauses,
+/// or by a profiler of machines.
+///
+/// The label's value is the pool's weight times 1,000,000. The weight compensates for gaps between profiles. For example, if each process
+/// is profiled for 10 of every 60 seconds, the weight is 6. Without gaps it is 1.
+pub const POOLED_PROCESSES_WEIGHT_LABEL: &str = "__pool__";
+/// The factor by which the number in the label [`POOLED_PROCESSES_WEIGHT_LABEL`] is scaled. That number is a weight that compensates for the gaps
+/// between profiles, and a weight of 1 is written as 1,000,000.
+pub const POOL_WEIGHT_LABEL_MULTIPLIER: f64 = 1e6;
+
 /// For each service, the names of its *sample labels*: labels that can differ between the samples of one push, such as a thread name. They
 /// do not identify a process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]

@@ -14,7 +14,6 @@ pub fn split_curly_quoted(text: &str) -> Option<(&str, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::stack_filter::StackFilter;
 
     #[test]
     fn the_quotes_of_several_languages_enclose_a_value() {
@@ -23,10 +22,5 @@ mod tests {
         }
         assert_eq!(split_curly_quoted("“o’clock”"), Some(("o’clock", "")));
         assert_eq!(split_curly_quoted("\"a\""), None);
-    }
-
-    #[test]
-    fn a_stack_filter_reads_them() {
-        assert_eq!(StackFilter::parse("hide=“a b” own").unwrap(), StackFilter::parse("hide='a b' own").unwrap());
     }
 }

@@ -8,7 +8,7 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use self::regex::Pattern;
-pub(crate) use self::regex::{compile_anchored, compile_search};
+pub use self::regex::{compile_anchored, compile_search};
 use crate::{Labels, StatusError};
 
 /// Maximum length of a selector.

@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use flamelake_model::source_map::JavaScriptStackFrame;
+use flamelake_debug_files::source_map::JavaScriptStackFrame;
 use flamelake_model::{ProfileId, label_name};
 
 use crate::error::DecodeError;

@@ -1,8 +1,8 @@
 //! Normalises function names, so that a function always has the same name and different functions
 //! have different names (docs/ingest.md#names-of-functions).
 
-use flamelake_model::frame_name::FrameName;
-use flamelake_model::package::is_script_file;
+use flamelake_frame_names::frame_name::FrameName;
+use flamelake_frame_names::source_file::is_script_file;
 use hashbrown::HashMap;
 
 use crate::scan::ScannedProfile;

@@ -44,7 +44,7 @@ pub use append::{ProtobufFieldValue, append_field};
 pub use coverage::ProfileTimeMetadata;
 pub use decoder::{ProfileDecoder, ProfileStats};
 pub use error::{DecodeError, RejectReason};
-pub use flamelake_model::unnamed_frame::unsymbolised_frame_name;
+pub use flamelake_frame_names::unnamed_frame::unsymbolised_frame_name;
 pub use go_fixes::is_go_generic_instantiation;
 pub use language::Language;
 pub use merge::{

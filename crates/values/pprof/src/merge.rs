@@ -8,10 +8,10 @@
 //! If two runs loaded a binary at different addresses, the addresses are rebased with their mapping. Apart from the order of samples, the
 //! result does not depend on how the input was divided into parts.
 
-use flamelake_model::query::kind::GoPgoOptions;
+use flamelake_call_tree::tree::Tree;
 use flamelake_model::text_repair::repair_text;
-use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileType, TimestampMs};
+use flamelake_query_model::query::kind::GoPgoOptions;
 use hashbrown::{HashMap, HashTable};
 
 use crate::coverage::ProfileTimeMetadata;

@@ -7,7 +7,7 @@
 
 use std::borrow::Cow;
 
-use flamelake_model::function_series::FunctionRegex;
+use flamelake_model::function_selector::FunctionRegex;
 use flamelake_model::text_repair::repair_text;
 use hashbrown::HashMap;
 

@@ -1,7 +1,7 @@
 //! Lists the JavaScript frames that a source map can resolve, and replaces them with their original
 //! names and positions.
 
-use flamelake_model::source_map::JavaScriptStackFrame;
+use flamelake_debug_files::source_map::JavaScriptStackFrame;
 use hashbrown::{HashMap, HashSet};
 
 use crate::language::Language;

@@ -1,6 +1,6 @@
-//! Implements `PprofAccumulator` for the merge code in `model`, which cannot parse pprof itself.
+//! Implements `PprofAccumulator` for the merge code in `query-model`, which cannot parse pprof itself.
 
-use flamelake_model::merge::PprofAccumulator;
+use flamelake_query_model::merge::PprofAccumulator;
 
 use crate::PprofBuilder;
 

@@ -7,7 +7,7 @@ mod stacks;
 mod trim;
 mod dot;
 
-use flamelake_model::tree::{NameId, Tree};
+use flamelake_call_tree::tree::{NameId, Tree};
 use foldhash::HashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

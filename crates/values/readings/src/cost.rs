@@ -3,7 +3,7 @@
 use std::iter::Sum;
 use std::ops::AddAssign;
 
-use flamelake_model::function_series::FunctionSeriesPoint;
+use flamelake_query_model::function_series::FunctionSeriesPoint;
 
 use crate::reading::AggregatedProfileValue;
 use crate::report::CostWithShareOfTotal;

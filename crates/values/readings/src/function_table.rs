@@ -5,10 +5,11 @@ mod services;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_model::function_series::{FunctionSelector, SelfOrTotal};
-use flamelake_model::package::{is_system_binary, package_of};
-use flamelake_model::table::{FunctionNumbering, FunctionTable, SelfAndTotalPair};
-use flamelake_model::unnamed_frame::find_binary_of_address;
+use flamelake_call_tree::table::{FunctionNumbering, FunctionTable, SelfAndTotalPair};
+use flamelake_frame_kinds::package::{is_system_binary, package_of};
+use flamelake_frame_names::unnamed_frame::find_binary_of_address;
+use flamelake_model::function_selector::FunctionSelector;
+use flamelake_query_model::function_series::SelfOrTotal;
 use foldhash::HashSet;
 
 pub use self::services::add_service_counts_to_rows;
@@ -209,8 +210,8 @@ impl FunctionCostTable {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::top_k::TrieSum;
-    use flamelake_model::tree::Tree;
+    use flamelake_call_tree::top_k::TrieSum;
+    use flamelake_call_tree::tree::Tree;
     use rand::rngs::StdRng;
     use rand::{RngExt, SeedableRng};
 

@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use flamelake_model::tree::{InputTreeNode, NameId, NodeId, ParentId, ROOT_NODE, TRUNCATED_NODE_NAME, Tree};
+use flamelake_call_tree::tree::{InputTreeNode, NameId, NodeId, ParentId, ROOT_NODE, TRUNCATED_NODE_NAME, Tree};
 use foldhash::HashMap;
 
 /// The limit on nodes if the request has none, or a higher one.

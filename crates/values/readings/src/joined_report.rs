@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use flamelake_model::function_series::SelfOrTotal;
+use flamelake_query_model::function_series::SelfOrTotal;
 
 use crate::amount::format_aggregated_value;
 use crate::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat, coverage_note};

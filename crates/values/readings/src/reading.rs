@@ -29,12 +29,12 @@ mod cpu_caveats;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::OnceLock;
 
-use flamelake_model::coverage::{
-    Coverage, GroupByValues, GroupTotals, POOL_WEIGHT_LABEL_MULTIPLIER, POOLED_PROCESSES_WEIGHT_LABEL, PoolMember,
+use flamelake_model::process::{
+    POOL_WEIGHT_LABEL_MULTIPLIER, POOLED_PROCESSES_WEIGHT_LABEL, SampleLabelNamesByService,
 };
-use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::sender::SenderKind;
 use flamelake_model::{Labels, ProfileType, is_gauge_profile_type, label_name};
+use flamelake_query_model::coverage::{Coverage, GroupByValues, GroupTotals, PoolMember};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -8,8 +8,8 @@
 use std::collections::{BTreeMap, HashMap};
 
 use flamelake_model::TimestampMs;
-use flamelake_model::coverage::GroupByValues;
-use flamelake_model::function_series::FunctionSeriesResult;
+use flamelake_query_model::coverage::GroupByValues;
+use flamelake_query_model::function_series::FunctionSeriesResult;
 
 use crate::cost::{RawAndWeightedCost, SelfAndTotalCost};
 use crate::reading::TimeSteps;
@@ -159,7 +159,7 @@ pub(crate) fn scale_series_by_share(
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::function_series::{
+    use flamelake_query_model::function_series::{
         AllFunctionsTotalSeries, FunctionSeriesPoint, FunctionTimeSeries, TotalOfAllFunctionsAtTime,
     };
 

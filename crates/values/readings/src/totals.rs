@@ -3,7 +3,7 @@
 //! Rates and averages are first computed from whole profiles. A filter on stacks or spans keeps only some samples of each profile, so this
 //! module then reduces the results to those samples.
 
-use flamelake_model::coverage::GroupByValues;
+use flamelake_query_model::coverage::GroupByValues;
 
 use crate::amount::format_aggregated_value;
 use crate::cost::RawAndWeightedCost;

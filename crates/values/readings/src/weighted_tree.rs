@@ -3,8 +3,8 @@
 
 mod calls;
 
-use flamelake_model::flamegraph::FlameGraph;
-use flamelake_model::tree::{InputTreeNode, Tree, TreeView};
+use flamelake_call_tree::flamegraph::FlameGraph;
+use flamelake_call_tree::tree::{InputTreeNode, Tree, TreeView};
 
 pub use self::calls::{CallTreeLimits, CallTreeStart};
 use crate::report::{FlameGraphWithUnitFactor, Flamebearer};

@@ -1,6 +1,6 @@
 //! The request of `/api/v1/compare`.
 
-use flamelake_model::function_series::SelfOrTotal;
+use flamelake_query_model::function_series::SelfOrTotal;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

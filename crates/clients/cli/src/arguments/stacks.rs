@@ -1,7 +1,7 @@
 //! The flags that filter stacks. Each flag becomes one term of the stack filter that is sent to the server.
 
 use clap::Args;
-use flamelake_model::stack_filter::{StackFilter, format_filter_term};
+use flamelake_query_model::stack_filter::{StackFilter, format_filter_term};
 
 use crate::exit::ErrorWithExitCode;
 

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use clap::{Args, Subcommand};
 use flamelake_api::debuginfo::v1alpha1 as v1;
 use flamelake_client::{CallError, Client};
-use flamelake_model::source_map::{source_map_content_hash, source_map_id};
+use flamelake_debug_files::source_map::{source_map_content_hash, source_map_id};
 use indicatif::{ProgressBar, ProgressStyle};
 use object::Object as _;
 use serde_json::json;

@@ -5,7 +5,7 @@ use anyhow::{bail, ensure};
 use clap::{Args, ValueEnum};
 use flamelake_client::compare::{ComparedProfiles, compare_if_any_profiles};
 use flamelake_comparison::compare::{Comparison, ProfileComparisonOptions};
-use flamelake_model::function_series::SelfOrTotal;
+use flamelake_query_model::function_series::SelfOrTotal;
 
 use crate::arguments::against::BaselineArgs;
 use crate::arguments::gate::GateArgs;

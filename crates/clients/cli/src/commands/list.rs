@@ -4,7 +4,7 @@ use anyhow::ensure;
 use clap::Args;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection};
-use flamelake_model::stack_filter::FrameGranularity;
+use flamelake_query_model::stack_filter::FrameGranularity;
 
 use crate::arguments::against::BaselineArgs;
 use crate::checkout::read_source;

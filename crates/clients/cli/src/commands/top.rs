@@ -4,7 +4,7 @@ use anyhow::ensure;
 use clap::Args;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection, TABLE_ROWS_MAX};
-use flamelake_model::function_series::SelfOrTotal;
+use flamelake_query_model::function_series::SelfOrTotal;
 use flamelake_readings::report::AggregatedProfileReport;
 
 use crate::arguments::{SeriesArgs, canonical_label, rows};

@@ -131,7 +131,7 @@ fn compare_functions([old_runs, new_runs]: &[Vec<BenchmarkRun>; 2]) -> Vec<Funct
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::tree::Tree;
+    use flamelake_call_tree::tree::Tree;
 
     use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use flamelake_model::stack_filter::StackFilter;
+use flamelake_query_model::stack_filter::StackFilter;
 use flamelake_readings::money::YearlyCost;
 use flamelake_readings::reading::AggregationMethod;
 use flamelake_readings::reading_text::{format_aggregation_details, value_in_sample_unit};

@@ -5,7 +5,7 @@ use flamelake_comparison::compare::{
     Comparison, FunctionCostChange, FunctionWithTooFewProfiles, ProfileComparisonOptions, TrafficAdjustedCostChange,
 };
 use flamelake_config::parse_duration;
-use flamelake_model::function_series::SelfOrTotal;
+use flamelake_query_model::function_series::SelfOrTotal;
 use flamelake_wire::moment::{TimeError, TimeZone, parse_typed_time};
 use schemars::JsonSchema;
 use serde::Deserialize;

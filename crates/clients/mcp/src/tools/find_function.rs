@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use flamelake_client::functions::{FunctionSearch, FunctionSearchResponse};
 use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection, TABLE_ROWS_MAX};
-use flamelake_model::function_series::SelfOrTotal;
 use flamelake_model::label_name::SERVICE_NAME;
+use flamelake_query_model::function_series::SelfOrTotal;
 use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod};
 use flamelake_readings::report::{AggregatedProfileReport, FunctionRow};
 use schemars::JsonSchema;

@@ -2,7 +2,7 @@
 
 use flamelake_client::function_name::ends_with_name_segment;
 use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection};
-use flamelake_model::function_series::SelfOrTotal;
+use flamelake_query_model::function_series::SelfOrTotal;
 
 use crate::context::Context;
 use crate::error::ToolError;

@@ -14,7 +14,7 @@ use flamelake_detection::overview::{
     EmptyResultReason, EndpointOrPodCosts, FunctionWithHottestLine, Lead, ProfileQueryDescription,
     ServiceOverviewResponse, ServiceTraceSummary, TraceReport,
 };
-use flamelake_model::function_series::FunctionRegex;
+use flamelake_model::function_selector::FunctionRegex;
 use flamelake_readings::amount::format_aggregated_value;
 use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
 use flamelake_readings::report::{

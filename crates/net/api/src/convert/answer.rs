@@ -4,14 +4,14 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use bytes::{Buf as _, Bytes};
-use flamelake_model::heatmap::HeatmapDotGroup;
-use flamelake_model::query::{
+use flamelake_call_tree::top_k::{Demand, SentSums, SumSet, Treetop};
+use flamelake_call_tree::tree::Tree;
+use flamelake_model::{ErrorCode, Label, Labels, ProfileId, StatusError, TimestampMs, TimestampNs};
+use flamelake_query_model::heatmap::HeatmapDotGroup;
+use flamelake_query_model::query::{
     ExemplarCandidate, Kind, PartialAnswer, PartialResult, PartialTimeSeries, PartialTimeSeriesPoint, Query,
     QueryStats, TimeSpan,
 };
-use flamelake_model::top_k::{Demand, SentSums, SumSet, Treetop};
-use flamelake_model::tree::Tree;
-use flamelake_model::{ErrorCode, Label, Labels, ProfileId, StatusError, TimestampMs, TimestampNs};
 use prost::Message as _;
 
 use super::bytes16;

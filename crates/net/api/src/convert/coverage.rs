@@ -1,10 +1,11 @@
 //! Converts the records of which processes pushed profiles and when ("coverage") to and from the protobuf messages of `flamelake.query.v1`.
 //! It also converts the filters that select profiled processes.
 
-use flamelake_model::coverage::{Coverage, GroupTotals, PoolMember, ProcessCoverage, PushSummary};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
+use flamelake_model::push_summary::PushSummary;
 use flamelake_model::sender::SenderKind;
 use flamelake_model::{Labels, StatusError};
+use flamelake_query_model::coverage::{Coverage, GroupTotals, PoolMember, ProcessCoverage};
 
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::time_series::Value;

@@ -1,7 +1,7 @@
 //! Converts flame graphs to their messages in the public API.
 
-use flamelake_model::flamegraph::FlameGraph;
-use flamelake_model::flamegraph_diff::FlameGraphDiff;
+use flamelake_call_tree::flamegraph::FlameGraph;
+use flamelake_call_tree::flamegraph_diff::FlameGraphDiff;
 
 use crate::querier::v1;
 

@@ -1,8 +1,8 @@
 //! Converts function searches and their results to and from `flamelake.query.v1`.
 
 use flamelake_model::TimestampNs;
-use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchResult};
-use flamelake_model::query::kind;
+use flamelake_query_model::function_index::{FunctionOccurrence, FunctionSearchResult};
+use flamelake_query_model::query::kind;
 
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::{partial_query, partial_result};

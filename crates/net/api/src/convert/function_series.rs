@@ -2,12 +2,12 @@
 //!
 //! There can be millions of points, so they are sent in columns, with delta-encoded timestamps.
 
-use flamelake_model::function_series::{
-    AllFunctionsTotalSeries, FunctionRegex, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult,
-    FunctionTimeSeries, TotalOfAllFunctionsAtTime,
-};
-use flamelake_model::query::kind;
+use flamelake_model::function_selector::{FunctionRegex, FunctionSelector};
 use flamelake_model::{StatusError, TimestampMs};
+use flamelake_query_model::function_series::{
+    AllFunctionsTotalSeries, FunctionSeriesPoint, FunctionSeriesResult, FunctionTimeSeries, TotalOfAllFunctionsAtTime,
+};
+use flamelake_query_model::query::kind;
 
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_query::function_series::{Functions, Names};

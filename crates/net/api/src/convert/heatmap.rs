@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
-use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapProfileOrSpanKey};
 use flamelake_model::{Labels, ProfileId, StatusError, TimestampNs};
+use flamelake_query_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapProfileOrSpanKey};
 
 use crate::flamelake::query::v1;
 

@@ -2,12 +2,12 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
+use flamelake_call_tree::top_k::{Demand, Treetop};
 use flamelake_model::StatusError;
-use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::heatmap::HeatmapDotKind;
-use flamelake_model::query::kind::{self, GoPgoOptions};
-use flamelake_model::query::{ExemplarKind, Kind, Query};
-use flamelake_model::top_k::{Demand, Treetop};
+use flamelake_model::function_selector::FunctionRegex;
+use flamelake_query_model::heatmap::HeatmapDotKind;
+use flamelake_query_model::query::kind::{self, GoPgoOptions};
+use flamelake_query_model::query::{ExemplarKind, Kind, Query};
 
 use super::coverage::{decode_sample_labels, encode_sample_labels};
 use super::function_series::function_match;

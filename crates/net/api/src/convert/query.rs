@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::query::{self, Query, SampleFilter, Selection};
+use flamelake_model::function_selector::FunctionRegex;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_model::{ProfileId, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
+use flamelake_query_model::query::{self, Query, SampleFilter, Selection};
+use flamelake_query_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 
 use super::kind::{decode_kind, encode_with_kind};

@@ -1,9 +1,9 @@
 //! Converts queries for tables of functions, and the tables, to and from `flamelake.query.v1`.
 
+use flamelake_call_tree::table::{FunctionTable, PackedRows};
 use flamelake_model::StatusError;
-use flamelake_model::function_series::{FunctionRegex, FunctionSelector};
-use flamelake_model::query::kind;
-use flamelake_model::table::{FunctionTable, PackedRows};
+use flamelake_model::function_selector::{FunctionRegex, FunctionSelector};
+use flamelake_query_model::query::kind;
 
 use crate::flamelake::query::v1::partial_query::function_series::Names;
 use crate::flamelake::query::v1::partial_query::table::Functions;

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
+use flamelake_call_tree::table::{FunctionTable, PackedRows};
 use flamelake_model::StatusError;
-use flamelake_model::query::{Query, kind};
-use flamelake_model::table::{FunctionTable, PackedRows};
+use flamelake_query_model::query::{Query, kind};
 
 use super::function_series::{function_match, malformed_columns};
 use crate::flamelake::query::v1;

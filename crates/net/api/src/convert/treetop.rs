@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use flamelake_model::top_k::{Demand, Treetop, TreetopNode};
+use flamelake_call_tree::top_k::{Demand, Treetop, TreetopNode};
 use flamelake_model::{StatusError, greatest_common_divisor};
 
 use crate::flamelake::query::v1;

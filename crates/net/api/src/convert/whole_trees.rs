@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use flamelake_model::top_k::{CallTrie, CallTrieHash, Demand, KnownTries, SumSet, TrieSum, WholeSums};
+use flamelake_call_tree::top_k::{CallTrie, CallTrieHash, Demand, KnownTries, SumSet, TrieSum, WholeSums};
 use flamelake_model::varint::{VarintWriter, read_varint, unzigzag};
 use flamelake_model::{FastDivisorForMultiples, StatusError, greatest_common_divisor};
 
@@ -108,7 +108,7 @@ fn read_list<T>(mut bytes: &[u8], mut convert: impl FnMut(u64) -> Option<T>) -> 
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::tree::Tree;
+    use flamelake_call_tree::tree::Tree;
     use prost::Message as _;
 
     use super::*;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_pprof::frame::ProfileFrame;
+use flamelake_query_model::query::{PartialAnswer, Query};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 
 use super::member::ClusterMemberClient;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{StatusError, TenantId};
+use flamelake_query_model::stack_filter::StackFilter;
 
 /// The store of the user-defined rules that say which stack frames are a service's own code.
 #[async_trait]

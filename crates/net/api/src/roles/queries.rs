@@ -4,12 +4,12 @@
 //! The querier treats them like all other queries. They wait in the same queue, and the limits of their tenants apply.
 
 use async_trait::async_trait;
-use flamelake_model::coverage::Coverage;
 use flamelake_model::process::SampleLabelNamesByService;
-use flamelake_model::query::{PartialResult, Query, Selection};
-use flamelake_model::recording_rule::RecordingRuleAggregation;
 use flamelake_model::selector::Selector;
 use flamelake_model::{PossiblyIncompleteAnswer, ProfileType, StatusError, TenantId};
+use flamelake_query_model::coverage::Coverage;
+use flamelake_query_model::query::{PartialResult, Query, Selection};
+use flamelake_tenant_rules::recording_rule::RecordingRuleAggregation;
 
 use crate::querier::v1::{SelectMergeStacktracesRequest, SelectMergeStacktracesResponse};
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_model::hourly::HourlySumsBlock;
-use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_model::{StatusError, TenantId, TimestampMs};
+use flamelake_query_model::query::{PartialAnswer, Query};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 
 use super::ProfileAbsenceQuery;

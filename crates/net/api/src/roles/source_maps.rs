@@ -1,8 +1,8 @@
 //! The interface through which a distributor resolves JavaScript stack frames with uploaded source maps.
 
 use async_trait::async_trait;
+use flamelake_debug_files::source_map::JavaScriptStackFrame;
 use flamelake_model::TenantId;
-use flamelake_model::source_map::JavaScriptStackFrame;
 
 /// The result of looking up the stack frames of one profile in source maps.
 #[derive(Clone, Debug, Default)]

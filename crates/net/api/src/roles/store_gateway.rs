@@ -1,8 +1,8 @@
 //! The API of a store-gateway, and the trait through which the querier finds store-gateways.
 
 use async_trait::async_trait;
-use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_model::{StatusError, TenantId};
+use flamelake_query_model::query::{PartialAnswer, Query};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 
 use super::member::ClusterMemberClient;

@@ -5,26 +5,27 @@ use std::collections::BTreeSet;
 use flamelake_api::flamelake::{ingester, query};
 use flamelake_api::roles::{IngesterQuery, WalFlushWatermark};
 use flamelake_api::{QueryAnswerChunkAssembler, TableEncoding, encode_answer_as_chunks};
-use flamelake_model::coverage::{Coverage, GroupTotals, ProcessCoverage, PushSummary};
-use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchResult};
-use flamelake_model::function_series::{
-    AllFunctionsTotalSeries, FunctionRegex, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult,
-    FunctionTimeSeries, TotalOfAllFunctionsAtTime,
-};
-use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey};
+use flamelake_call_tree::table::{FunctionTable, PackedRows};
+use flamelake_call_tree::top_k::{CallTrieHash, Demand, KnownTries, SumSet, Treetop, TreetopNode, TrieSum, WholeSums};
+use flamelake_call_tree::tree::Tree;
+use flamelake_model::function_selector::{FunctionRegex, FunctionSelector};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
-use flamelake_model::query::kind::GoPgoOptions;
-use flamelake_model::query::{
+use flamelake_model::push_summary::PushSummary;
+use flamelake_model::selector::Selector;
+use flamelake_model::sender::SenderKind;
+use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs, TimestampNs};
+use flamelake_query_model::coverage::{Coverage, GroupTotals, ProcessCoverage};
+use flamelake_query_model::function_index::{FunctionOccurrence, FunctionSearchResult};
+use flamelake_query_model::function_series::{
+    AllFunctionsTotalSeries, FunctionSeriesPoint, FunctionSeriesResult, FunctionTimeSeries, TotalOfAllFunctionsAtTime,
+};
+use flamelake_query_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey};
+use flamelake_query_model::query::kind::GoPgoOptions;
+use flamelake_query_model::query::{
     ExemplarCandidate, ExemplarKind, Kind, PartialAnswer, PartialResult, PartialTimeSeries, PartialTimeSeriesPoint,
     Query, QueryStats, SampleFilter, Selection, TimeSpan, kind,
 };
-use flamelake_model::selector::Selector;
-use flamelake_model::sender::SenderKind;
-use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
-use flamelake_model::table::{FunctionTable, PackedRows};
-use flamelake_model::top_k::{CallTrieHash, Demand, KnownTries, SumSet, Treetop, TreetopNode, TrieSum, WholeSums};
-use flamelake_model::tree::Tree;
-use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs, TimestampNs};
+use flamelake_query_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 use prost::Message as _;
 
@@ -50,7 +51,7 @@ fn filter() -> SampleFilter {
         within: Some(TimeRange::new(TimestampMs(-3), TimestampMs(6)).unwrap()),
         through: Some("f".to_owned()),
         joins_addresses: true,
-        leaf_skips: vec![flamelake_model::function_series::FunctionRegex::new("run.*").unwrap()],
+        leaf_skips: vec![flamelake_model::function_selector::FunctionRegex::new("run.*").unwrap()],
         processes: Some(std::sync::Arc::new(ProcessFilter {
             sample_labels: sample_labels(),
             ranges: [(u64::MAX, vec![(i64::MIN, 4), (9, i64::MAX)])].into(),
@@ -72,7 +73,7 @@ fn coverage() -> Coverage {
         sender: SenderKind::Machine,
         summaries: vec![summary],
         groups,
-        members: vec![flamelake_model::coverage::PoolMember { process: u64::MAX, summary }],
+        members: vec![flamelake_query_model::coverage::PoolMember { process: u64::MAX, summary }],
     }];
     Coverage { cell_ms: 15, new_sample_labels: sample_labels(), has_states: true, processes }
 }

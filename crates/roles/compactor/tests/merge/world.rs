@@ -11,20 +11,21 @@ use flamelake_block::meta::{BLOCK_VERSION_MAX, BlockMeta, WriteAheadLogRange};
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
+use flamelake_call_tree::top_k::{Demand, HeaviestCallTreeNodes, HeaviestNodesSearch as _, TopKSearchOutcome};
 use flamelake_catalog::{CatalogCommitOutcome, CatalogConfig, CatalogState, CatalogStore, Commit};
 use flamelake_compactor::{
     Compactor, CompactorConfig, CompactorDeps, MergeInputs, MergeOutcome, SingleCompactorOwnership, TenantOwnership,
 };
 use flamelake_config::{ByteSize, Limits, LimitsSource};
-use flamelake_model::query::kind::GoPgoOptions;
-use flamelake_model::query::{ExemplarKind, FunctionSelector, PartialResult, Query, SampleFilter, Selection, kind};
+use flamelake_model::function_selector::FunctionSelector;
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
-use flamelake_model::top_k::{Demand, HeaviestCallTreeNodes, HeaviestNodesSearch as _, TopKSearchOutcome};
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, TimestampNs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_query_engine::{PartialAnswerMerger, execute_query};
+use flamelake_query_model::query::kind::GoPgoOptions;
+use flamelake_query_model::query::{ExemplarKind, PartialResult, Query, SampleFilter, Selection, kind};
 use flamelake_runtime::clock::{Clock, SharedClock, SystemClock};
 use flamelake_symbols::SymbolTable;
 use flamelake_testkit::ProfileFrameBuilder;

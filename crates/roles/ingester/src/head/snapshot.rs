@@ -7,13 +7,12 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use flamelake_api::roles::IngesterQuery;
-use flamelake_model::query::Query;
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::{StatusError, TimestampNs};
 use flamelake_query_engine::{CacheKey, PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError};
+use flamelake_query_model::query::Query;
 use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
-use flamelake_symbols::SymbolDetailLevel;
-use flamelake_symbols::SymbolSource;
+use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
 use hashbrown::{HashMap, HashSet};
 
 use super::TenantHead;

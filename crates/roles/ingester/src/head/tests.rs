@@ -5,11 +5,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use flamelake_api::roles::IngesterQuery;
-use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TenantId, TimeRange, TimestampMs};
 use flamelake_pprof::frame::ProfileFrame;
 use flamelake_query_engine::ProfileSource;
+use flamelake_query_model::query::{Query, Selection, kind};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_testkit::ProfileFrameBuilder;
 

@@ -1,10 +1,10 @@
 //! Tests which blocks an ingester answers for, and when their rows leave its memory.
 
 use flamelake_api::roles::{FlushedBlock, IngesterQuery, WalFlushWatermark};
-use flamelake_model::query::{Query, Selection, kind};
+use flamelake_call_tree::tree::Tree;
 use flamelake_model::selector::Selector;
-use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, ProfileType, TenantId, TimeRange, TimestampMs, TimestampNs};
+use flamelake_query_model::query::{Query, Selection, kind};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 
 use super::*;

@@ -1,13 +1,13 @@
 //! Tests the shortcuts that queries take on the rows in an ingester's memory.
 
 use flamelake_api::roles::{AppendRequest, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _};
-use flamelake_model::function_series::FunctionSelector;
-use flamelake_model::query::{Query, SampleFilter, kind};
+use flamelake_call_tree::table::FunctionTable;
+use flamelake_model::function_selector::FunctionSelector;
 use flamelake_model::selector::Selector;
-use flamelake_model::stack_filter::StackFilter;
-use flamelake_model::table::FunctionTable;
 use flamelake_model::{TimeRange, TimestampMs, TimestampNs};
 use flamelake_object_storage::Bucket;
+use flamelake_query_model::query::{Query, SampleFilter, kind};
+use flamelake_query_model::stack_filter::StackFilter;
 use flamelake_testkit::ProfileFrameBuilder;
 
 use crate::stand_in::{Process, tenant};

@@ -11,20 +11,20 @@ use flamelake_api::roles::{
     IngesterQueryApi as _, WalFlushWatermark,
 };
 use flamelake_block::reader::BlockReader;
+use flamelake_call_tree::tree::Tree;
 use flamelake_catalog::{CatalogConfig, CatalogStore};
 use flamelake_config::ByteSize;
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar};
 use flamelake_journal::{JournalConfig, JournalError, LogStore, open_log_store};
-use flamelake_model::query::{
-    ExemplarKind, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult, PartialAnswer, PartialResult, Query,
-    Selection, kind,
-};
+use flamelake_model::function_selector::FunctionSelector;
 use flamelake_model::selector::Selector;
-use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
 use flamelake_pprof::frame::ProfileFrame;
 use flamelake_query_engine::execute_query;
+use flamelake_query_model::query::{
+    ExemplarKind, FunctionSeriesPoint, FunctionSeriesResult, PartialAnswer, PartialResult, Query, Selection, kind,
+};
 use flamelake_runtime::clock::{SharedClock, SystemClock};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_testkit::{FakeClock, ProfileFrameBuilder, seeded_rng};
@@ -200,8 +200,8 @@ async fn check(world: &World, pushed: &[ProfileFrame]) {
         want.add(stack.split(';'), value);
     }
     assert_eq!(
-        flamelake_model::flamegraph::FlameGraph::new(&tree.truncated_view(None)),
-        flamelake_model::flamegraph::FlameGraph::new(&want.truncated_view(None))
+        flamelake_call_tree::flamegraph::FlameGraph::new(&tree.truncated_view(None)),
+        flamelake_call_tree::flamegraph::FlameGraph::new(&want.truncated_view(None))
     );
     let query = Query::new(
         selection(),

@@ -15,10 +15,10 @@ use flamelake_ingester::{
     Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar, RemoteIngester, ingester_grpc_service,
 };
 use flamelake_journal::{JournalConfig, open_log_store};
-use flamelake_model::query::{PartialAnswer, PartialResult, Query, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
+use flamelake_query_model::query::{PartialAnswer, PartialResult, Query, Selection, kind};
 use flamelake_rpc::peer::{PeerChannels, PeerConfig};
 use flamelake_rpc::{RouterBuilder, Server, ServerConfig, ServerMetrics, TenancyMode};
 use flamelake_runtime::clock::SystemClock;

@@ -9,11 +9,11 @@ use flamelake_api::roles::{
     StandaloneIngester, StoreGatewayQuery, TenantAllowance,
 };
 use flamelake_catalog::{CatalogState, Ulid};
-use flamelake_model::function_index::{FUNCTION_SEARCH_MATCHES_MAX, FunctionOccurrence, FunctionSearchResult};
-use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::query::{PartialResult, QueryStats, Selection, TimeSpan, kind};
+use flamelake_model::function_selector::FunctionRegex;
 use flamelake_model::selector::Selector;
 use flamelake_model::{TimeRange, TimestampMs, TimestampNs};
+use flamelake_query_model::function_index::{FUNCTION_SEARCH_MATCHES_MAX, FunctionOccurrence, FunctionSearchResult};
+use flamelake_query_model::query::{PartialResult, QueryStats, Selection, TimeSpan, kind};
 use flamelake_runtime::clock::SystemClock;
 use parking_lot::Mutex;
 use prometheus::Registry;

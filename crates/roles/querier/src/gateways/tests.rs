@@ -2,9 +2,9 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use flamelake_model::query::{PartialResult, QueryStats, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TimeRange, TimestampMs};
+use flamelake_query_model::query::{PartialResult, QueryStats, Selection, kind};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_testkit::TokioClock;
 use futures::future::join_all;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flamelake_api::roles::ClusterMemberClient;
-use flamelake_model::query::QueryStats;
+use flamelake_query_model::query::QueryStats;
 
 /// How often the recorded numbers of queries and of rows read are halved, so that old queries stop affecting the choice of store-gateway.
 const HALF_LIFE: Duration = Duration::from_secs(60);

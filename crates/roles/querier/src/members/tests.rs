@@ -7,9 +7,9 @@ use async_trait::async_trait;
 use flamelake_api::roles::{
     ClusterMemberClient, IngesterQuery, IngesterQueryApi, StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery,
 };
-use flamelake_model::query::{PartialResult, Query, QueryStats, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TenantId, TimeRange, TimestampMs};
+use flamelake_query_model::query::{PartialResult, Query, QueryStats, Selection, kind};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 use parking_lot::Mutex;

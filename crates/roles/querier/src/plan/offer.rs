@@ -6,7 +6,7 @@ use std::collections::HashSet;
 
 use flamelake_api::roles::{FlushedBlock, IngesterQuery, StoreGatewayQuery};
 use flamelake_catalog::BlockMeta;
-use flamelake_model::query::{Query, Reads};
+use flamelake_query_model::query::{Query, Reads};
 
 use super::Plan;
 

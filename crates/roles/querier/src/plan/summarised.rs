@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
 use flamelake_catalog::{ServiceWithProfileTypes, Ulid};
-use flamelake_model::merge::ResultSizeLimits;
-use flamelake_model::query::{Kind, PartialAnswer, PartialResult, Query, QueryStats};
-use flamelake_model::service_list::{labels_from_service_and_type, labels_if_query_lists_services};
 use flamelake_model::{Labels, StatusError};
+use flamelake_query_model::merge::ResultSizeLimits;
+use flamelake_query_model::query::{Kind, PartialAnswer, PartialResult, Query, QueryStats};
+use flamelake_query_model::service_list::{labels_from_service_and_type, labels_if_query_lists_services};
 use futures::stream::{self, StreamExt as _};
 
 use super::{BlockFilter, Catalog, Plan};

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{Allowance, QuerierRequest, RequestWork};
+use flamelake_call_tree::top_k::WholeSums;
 use flamelake_model::hourly::HourlySumsBlock;
-use flamelake_model::query::{Kind, PartialAnswer, PartialResult, Query};
-use flamelake_model::top_k::WholeSums;
 use flamelake_model::{StatusError, TenantId};
+use flamelake_query_model::query::{Kind, PartialAnswer, PartialResult, Query};
 use flamelake_runtime::admission::QueueFull;
 use tracing::Instrument as _;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_api::roles::{OwnCodeRuleStore, TenantAllowance};
-use flamelake_model::query::Query;
 use flamelake_model::{StatusError, label_name};
+use flamelake_query_model::query::Query;
 
 use super::Querier;
 use crate::tenant_label::CorrectionsByTenant;

@@ -9,7 +9,7 @@ use flamelake_api::roles::{
 use flamelake_catalog::CatalogState;
 use flamelake_config::Limits;
 use flamelake_model::TenantId;
-use flamelake_model::query::{PartialAnswer, QueryStats};
+use flamelake_query_model::query::{PartialAnswer, QueryStats};
 use flamelake_runtime::clock::SystemClock;
 use prometheus::Registry;
 
@@ -47,7 +47,7 @@ impl IngesterQueryApi for Returned {
             return Err(StatusError::internal("broken"));
         }
         let at = flamelake_model::TimestampNs(20_000_000_000);
-        let result = PartialResult::TimeSpan(Some(flamelake_model::query::TimeSpan { min: at, max: at }));
+        let result = PartialResult::TimeSpan(Some(flamelake_query_model::query::TimeSpan { min: at, max: at }));
         Ok(PartialAnswer { result, stats: QueryStats::default() })
     }
 

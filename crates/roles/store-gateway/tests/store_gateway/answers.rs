@@ -10,17 +10,19 @@ use flamelake_api::roles::{Budget, StoreGatewayApi as _, StoreGatewayQuery};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::writer::{BlockProvenance, FinishedBlock, block_folder, write_block};
+use flamelake_call_tree::tree::Tree;
 use flamelake_config::ByteSize;
-use flamelake_model::function_series::FunctionSelector;
-use flamelake_model::query::{FunctionSeriesQuery, PartialAnswer, PartialResult, Query, SampleFilter, Selection, kind};
+use flamelake_model::function_selector::FunctionSelector;
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
-use flamelake_model::stack_filter::StackFilter;
-use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_pprof::frame::ProfileFrame;
+use flamelake_query_model::query::{
+    FunctionSeriesQuery, PartialAnswer, PartialResult, Query, SampleFilter, Selection, kind,
+};
+use flamelake_query_model::stack_filter::StackFilter;
 use flamelake_runtime::memory::MemoryPressure;
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps};

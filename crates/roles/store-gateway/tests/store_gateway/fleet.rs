@@ -10,22 +10,22 @@ use flamelake_block::meta::Ulid;
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
-use flamelake_config::ByteSize;
-use flamelake_model::flamegraph::FlameGraph;
-use flamelake_model::function_series::{FunctionRegex, FunctionSelector};
-use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService, fingerprint_process};
-use flamelake_model::query::{FunctionSeriesQuery, PartialResult, Query, SampleFilter, Selection, kind};
-use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
-use flamelake_model::selector::Selector;
-use flamelake_model::stack_filter::StackFilter;
-use flamelake_model::table::FunctionTable;
-use flamelake_model::top_k::{
+use flamelake_call_tree::flamegraph::FlameGraph;
+use flamelake_call_tree::table::FunctionTable;
+use flamelake_call_tree::top_k::{
     CallTrie, Demand, HeaviestCallTreeNodes, HeaviestNodesSearch as _, KnownTries, SumSet, TopKSearchOutcome, WholeSums,
 };
-use flamelake_model::tree::Tree;
+use flamelake_call_tree::tree::Tree;
+use flamelake_config::ByteSize;
+use flamelake_model::function_selector::{FunctionRegex, FunctionSelector};
+use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService, fingerprint_process};
+use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
+use flamelake_model::selector::Selector;
 use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_query_engine::{PartialAnswerMerger, execute_query};
+use flamelake_query_model::query::{FunctionSeriesQuery, PartialResult, Query, SampleFilter, Selection, kind};
+use flamelake_query_model::stack_filter::StackFilter;
 use flamelake_runtime::memory::MemoryPressure;
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps};

@@ -11,19 +11,19 @@ use flamelake_block::meta::Ulid;
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::{BlockReader, READ_AHEAD_BYTES_MAX};
 use flamelake_block::writer::{BlockProvenance, BlockWriter, FinishedBlock, block_folder};
+use flamelake_call_tree::tree::Tree;
 use flamelake_config::ByteSize;
-use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::heatmap::HeatmapDotKind;
-use flamelake_model::query::{
-    ExemplarKind, HeatmapQuery, Kind, PartialAnswer, PartialResult, Query, SampleFilter, Selection, kind,
-};
+use flamelake_model::function_selector::FunctionRegex;
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
-use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_query_engine::{BlockReadPlan, execute_query};
+use flamelake_query_model::heatmap::HeatmapDotKind;
+use flamelake_query_model::query::{
+    ExemplarKind, HeatmapQuery, Kind, PartialAnswer, PartialResult, Query, SampleFilter, Selection, kind,
+};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_runtime::memory::MemoryPressure;
 use flamelake_runtime::query_memory::QueryMemoryAccount;

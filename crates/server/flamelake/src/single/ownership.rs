@@ -14,9 +14,9 @@ use flamelake_api::roles::{
     AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
 };
 use flamelake_ingester::RingRegistrar;
-use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::Bucket;
+use flamelake_query_model::query::PartialAnswer;
 use flamelake_runtime::clock::SharedClock;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, warn};

@@ -1,16 +1,20 @@
-//! Builds the querier with its query API, the web UI, and the other services that the web UI calls.
+//! Builds the querier with its query APIs, the web UI, and the other services that the web UI calls.
 
 use std::sync::Arc;
 
 use flamelake_admin::{TenantDirectory, list_unflushed_tenants};
+use flamelake_analysis_api::AnalysisApi;
 use flamelake_api::roles::StoreGatewayApi;
 use flamelake_api::roles::inquiry::ClusterBroadcastTopic;
 use flamelake_cluster::LocalRingView;
 use flamelake_distributor::read_arrivals;
 use flamelake_findings::{FindingsService, FindingsServiceDeps, MinuteCheck, ShouldCheckTenantFn};
 use flamelake_model::TenantId;
+use flamelake_overview::Overviews;
+use flamelake_prometheus_api::PrometheusApi;
+use flamelake_pyroscope_api::PyroscopeApi;
 use flamelake_querier::{Querier, QuerierDeps, ShardedStoreGatewayClient};
-use flamelake_query_api::{QueryApi, QueryApiDeps};
+use flamelake_query_frontend::{QueryFrontend, QueryFrontendDeps};
 use flamelake_recording_rules::{RecordingRuleOwnership, RecordingRules, RecordingRulesDeps};
 use flamelake_ring::ClusterRole;
 use flamelake_rpc::RouterBuilder;
@@ -28,13 +32,13 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
     }
     let settings = TenantSettingsService::new(store.bucket.clone(), Arc::clone(deps.clock), deps.limits.lives());
     let querier = querier(deps, store, local).with_own_code_rules(Arc::new(settings.clone()));
-    let api = query_api(deps, &querier);
+    let apis = query_apis(deps, &querier);
     let adhoc = adhoc_profiles(deps, store);
-    let findings = findings(deps, store, &api)?;
+    let findings = findings(deps, store, &apis)?;
     let for_incidents = findings.clone();
     let for_receivers = findings.clone();
     let watched = querier.clone();
-    let watched_api = api.clone();
+    let watched_api = apis.analysis.clone();
     let catalog = Arc::clone(&store.catalog);
     let forgetting = Contribution::default().with_cache(move |tenant| {
         watched.evict_tenant_caches(&tenant);
@@ -44,12 +48,12 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
     });
     Ok(Contribution::from_iter([
         forgetting,
-        Contribution { meters: vec![Arc::clone(querier.usage_meter())], ..queries(deps, store, &api, &findings) },
-        mcp_queries(deps, &api, &findings),
+        Contribution { meters: vec![Arc::clone(querier.usage_meter())], ..queries(deps, store, &apis, &findings) },
+        mcp_queries(deps, &apis, &findings),
         Contribution::default().with_task("incidents", |stop| for_incidents.run_incident_job(stop)),
         Contribution::default().with_task("findings", |stop| findings.run(stop)),
         Contribution::default().with_task("receivers", |stop| for_receivers.run_senders(stop)),
-        recording_rules(deps, store, api)?,
+        recording_rules(deps, store, apis.frontend)?,
         public(RouterBuilder::new().with_http_routes(flamelake_web::web_ui_routes())),
         public(RouterBuilder::new().with_rpc_methods(settings.rpc_routes())),
         public(
@@ -96,22 +100,36 @@ fn querier(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> Querier {
     )
 }
 
-fn query_api(deps: &Deps<'_>, querier: &Querier) -> QueryApi {
-    QueryApi::new(QueryApiDeps {
+/// The query APIs, and the frontend that they share.
+struct QueryApis {
+    frontend: QueryFrontend,
+    pyroscope: PyroscopeApi,
+    analysis: AnalysisApi,
+    prometheus: PrometheusApi,
+    overviews: Overviews,
+}
+
+fn query_apis(deps: &Deps<'_>, querier: &Querier) -> QueryApis {
+    let frontend = QueryFrontend::new(QueryFrontendDeps {
         executor: Arc::new(querier.clone()),
         limits: Arc::clone(&deps.limits),
-        promql_samples_max: deps.settings.querier.promql_samples_max,
-        kept_paths_bytes_max: size_own_cache(deps) as usize,
         clock: Arc::clone(deps.clock),
         registry: deps.registry.clone(),
         budget: deps.budget.clone(),
-    })
+    });
+    QueryApis {
+        pyroscope: PyroscopeApi::new(frontend.clone()),
+        analysis: AnalysisApi::new(frontend.clone(), size_own_cache(deps) as usize),
+        prometheus: PrometheusApi::new(frontend.clone(), deps.settings.querier.promql_samples_max),
+        overviews: Overviews::new(frontend.clone()),
+        frontend,
+    }
 }
 
-/// Returns the routes of the query API, with asynchronous queries if they are enabled.
-fn queries(deps: &Deps<'_>, store: &Store, api: &QueryApi, findings: &FindingsService) -> Contribution {
+/// Returns the routes of the query APIs, with asynchronous queries if they are enabled.
+fn queries(deps: &Deps<'_>, store: &Store, apis: &QueryApis, findings: &FindingsService) -> Contribution {
     let async_queries = || AsyncQueriesDeps {
-        querier: Arc::new(api.clone()),
+        querier: Arc::new(apis.pyroscope.clone()),
         bucket: store.bucket.clone(),
         limits: Arc::clone(&deps.limits),
         result_bytes_max: deps.settings.querier.async_result_bytes_max,
@@ -121,28 +139,35 @@ fn queries(deps: &Deps<'_>, store: &Store, api: &QueryApi, findings: &FindingsSe
     let async_queries = deps.settings.querier.async_queries_enabled.then(|| AsyncQueries::new(async_queries()));
     let has_rules = deps.settings.recording_rules.enabled;
     let app = RouterBuilder::new()
-        .with_rpc_methods(api.rpc_routes(async_queries.clone().map(|queries| Arc::new(queries) as _), has_rules))
-        .with_http_routes(plain_routes(deps, api, findings));
+        .with_rpc_methods(
+            apis.pyroscope.rpc_routes(async_queries.clone().map(|queries| Arc::new(queries) as _), has_rules),
+        )
+        .with_http_routes(plain_routes(deps, apis, findings));
     match async_queries {
         Some(async_queries) => public(app).with_task("asynchronous queries", |stop| async_queries.run(stop)),
         None => public(app),
     }
 }
 
-fn mcp_queries(deps: &Deps<'_>, api: &QueryApi, findings: &FindingsService) -> Contribution {
+fn mcp_queries(deps: &Deps<'_>, apis: &QueryApis, findings: &FindingsService) -> Contribution {
     let queries = RouterBuilder::new()
-        .with_rpc_methods(api.rpc_routes(None, false))
-        .with_http_routes(plain_routes(deps, api, findings));
+        .with_rpc_methods(apis.pyroscope.rpc_routes(None, false))
+        .with_http_routes(plain_routes(deps, apis, findings));
     Contribution { queries: Some(queries), ..Contribution::default() }
 }
 
-fn plain_routes(deps: &Deps<'_>, api: &QueryApi, findings: &FindingsService) -> axum::Router {
+fn plain_routes(deps: &Deps<'_>, apis: &QueryApis, findings: &FindingsService) -> axum::Router {
     let tenancy = deps.settings.tenancy();
     let stored = Arc::new(findings.clone());
-    api.http_routes(tenancy).merge(api.overview_routes(tenancy, stored)).merge(findings.http_routes(tenancy))
+    apis.pyroscope
+        .http_routes(tenancy)
+        .merge(apis.analysis.http_routes(tenancy))
+        .merge(apis.prometheus.http_routes(tenancy))
+        .merge(apis.overviews.http_routes(tenancy, stored))
+        .merge(findings.http_routes(tenancy))
 }
 
-fn findings(deps: &Deps<'_>, store: &Store, api: &QueryApi) -> anyhow::Result<FindingsService> {
+fn findings(deps: &Deps<'_>, store: &Store, apis: &QueryApis) -> anyhow::Result<FindingsService> {
     // The querier that evaluates a tenant's recording rules also runs its rounds. All queriers share its check for incidents.
     let owned = OwnedTenants::new(deps, store);
     let OwnedTenants(ring, directory) = OwnedTenants::new(deps, store);
@@ -150,8 +175,8 @@ fn findings(deps: &Deps<'_>, store: &Store, api: &QueryApi) -> anyhow::Result<Fi
     let members = Arc::clone(&deps.inquiries);
     let distributors = Arc::clone(&deps.inquiries);
     let findings_deps = FindingsServiceDeps {
-        querier: Arc::new(api.clone()),
-        incidents: MinuteCheck::new(api.clone(), size_own_cache(deps) as usize),
+        querier: Arc::new(apis.frontend.clone()),
+        incidents: MinuteCheck::new(apis.overviews.clone(), size_own_cache(deps) as usize),
         list_unflushed_tenants: Arc::new(move || {
             let members = Arc::clone(&members);
             Box::pin(async move { list_unflushed_tenants(&*members).await.tenants })
@@ -177,7 +202,7 @@ fn findings(deps: &Deps<'_>, store: &Store, api: &QueryApi) -> anyhow::Result<Fi
     Ok(findings)
 }
 
-fn recording_rules(deps: &Deps<'_>, store: &Store, api: QueryApi) -> anyhow::Result<Contribution> {
+fn recording_rules(deps: &Deps<'_>, store: &Store, frontend: QueryFrontend) -> anyhow::Result<Contribution> {
     if !deps.settings.recording_rules.enabled {
         return Ok(Contribution::default());
     }
@@ -185,7 +210,7 @@ fn recording_rules(deps: &Deps<'_>, store: &Store, api: QueryApi) -> anyhow::Res
     let rules = RecordingRules::new(
         deps.settings.recording_rules.clone(),
         RecordingRulesDeps {
-            querier: Arc::new(api),
+            querier: Arc::new(frontend),
             bucket: store.bucket.clone(),
             limits: Arc::clone(&deps.limits),
             ownership,

@@ -1,6 +1,6 @@
 //! Tests what is stored and posted of incidents. `scripts/real/incidents-test.py` tests the whole job with real recordings.
 
-use flamelake_query_api::StoredFindings as _;
+use flamelake_overview::StoredFindings as _;
 use tokio_util::sync::CancellationToken;
 
 use super::*;

@@ -1,6 +1,6 @@
 //! Tests what queriers learn from each other, and what they leave out of the bucket. `scripts/check/minute-test.py` has a real cluster.
 
-use flamelake_query_api::StoredFindings as _;
+use flamelake_overview::StoredFindings as _;
 
 use super::*;
 

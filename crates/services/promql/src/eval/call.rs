@@ -1,8 +1,8 @@
 //! Evaluates function calls.
 
-use flamelake_model::relabel::{RelabelConfig, RelabelRules};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{Labels, LabelsBuilder, StatusError, label_name};
+use flamelake_tenant_rules::relabel::{RelabelConfig, RelabelRules};
 
 use crate::ast::{Call, Expr};
 use crate::calendar;

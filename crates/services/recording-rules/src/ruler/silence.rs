@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use flamelake_api::roles::ProfileAbsenceQuery;
 use flamelake_model::TenantId;
-use flamelake_model::recording_rule::is_static_rule_id;
+use flamelake_tenant_rules::recording_rule::is_static_rule_id;
 
 use super::{Progress, Ruler};
 use crate::window::RuleOutcome;

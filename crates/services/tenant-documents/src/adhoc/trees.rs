@@ -2,16 +2,15 @@
 
 use std::time::Duration;
 
-use flamelake_model::stack_filter::StackFilter;
-use flamelake_model::tree::Tree;
+use flamelake_call_tree::tree::Tree;
 use flamelake_model::{ProfileId, ProfileType, StatusError};
 use flamelake_pprof::frame::{ProfileFrame, ValueType};
 use flamelake_pprof::{ProfileDecoder, ProfileLimits};
+use flamelake_query_model::stack_filter::StackFilter;
 use flamelake_rpc::RequestMemoryAccount;
 use flamelake_runtime::clock::SharedClock;
-use flamelake_symbols::{
-    FilteredCallTree, StackFilterLocationMatcher, StackFilterProgress, SymbolSource as _, SymbolTable,
-};
+use flamelake_stack_filtering::{FilteredCallTree, StackFilterLocationMatcher, StackFilterProgress};
+use flamelake_symbols::{SymbolSource as _, SymbolTable};
 
 use super::{FILE_BYTES_MAX, UploadedPprofProfile};
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::OwnCodeRuleStore;
-use flamelake_model::stack_filter::{OWN_CODE_SETTING_PREFIX, StackFilter};
 use flamelake_model::{StatusError, TenantId, TenantLife};
+use flamelake_query_model::stack_filter::{OWN_CODE_SETTING_PREFIX, StackFilter};
 use parking_lot::Mutex;
 
 use super::TenantSettingsService;

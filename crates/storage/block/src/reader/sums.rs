@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use arrow_array::types::Int64Type;
-use flamelake_model::coverage::PushSummary;
+use flamelake_model::push_summary::PushSummary;
 use flamelake_model::rows::SampleBatch;
 use flamelake_model::{DAY_MS, TimestampMs, TimestampNs, label_name};
 

@@ -5,10 +5,9 @@ use std::sync::Arc;
 
 use arrow_array::types::{Int64Type, UInt8Type, UInt32Type, UInt64Type};
 use arrow_array::{BooleanArray, StringArray};
-use flamelake_model::top_k::CallTrie;
-use flamelake_symbols::{
-    FilteredCallTree, FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolSource, SymbolTableId,
-};
+use flamelake_call_tree::top_k::CallTrie;
+use flamelake_frame_names::position::is_address;
+use flamelake_symbols::{FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolSource, SymbolTableId};
 
 use super::ReadError;
 use super::table_reader::Columns;
@@ -120,7 +119,7 @@ const TOO_MUCH_TEXT: &str = "the symbol names of a partition exceed 4 GiB";
 impl FunctionTree {
     fn new(stack_nodes: Vec<u32>, trie: Arc<CallTrie>, function_names: Vec<u32>) -> Self {
         let mut names = (0..trie.name_count() as u32).map(|name| trie.name_text(name));
-        let lacks_addresses = !names.any(FilteredCallTree::is_address);
+        let lacks_addresses = !names.any(is_address);
         Self { stack_nodes, trie, function_names, lacks_addresses }
     }
 

@@ -8,7 +8,8 @@
 use std::collections::BTreeMap;
 
 use arrow_array::Int64Array;
-use flamelake_model::coverage::{POOL_WEIGHT_LABEL_MULTIPLIER, PushSummary};
+use flamelake_model::process::POOL_WEIGHT_LABEL_MULTIPLIER;
+use flamelake_model::push_summary::PushSummary;
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::sender::SenderKind;
 use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, TimestampNs, empty_profile, hourly, is_gauge_series, label_name};

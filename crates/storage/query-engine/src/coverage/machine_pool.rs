@@ -5,7 +5,8 @@
 
 use std::collections::HashMap;
 
-use flamelake_model::coverage::{PoolMember, PushSummary};
+use flamelake_model::push_summary::PushSummary;
+use flamelake_query_model::coverage::PoolMember;
 use foldhash::fast::RandomState;
 
 /// The pushes of one pool.

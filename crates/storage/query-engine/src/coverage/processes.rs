@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 
 use flamelake_block::sums::{ProcessPooling, ProfileTotalsRow};
-use flamelake_model::coverage::{POOL_WEIGHT_LABEL_MULTIPLIER, POOLED_PROCESSES_WEIGHT_LABEL};
-use flamelake_model::process::SampleLabelNamesByService;
+use flamelake_model::process::{
+    POOL_WEIGHT_LABEL_MULTIPLIER, POOLED_PROCESSES_WEIGHT_LABEL, SampleLabelNamesByService,
+};
 use flamelake_model::sender::SenderKind;
 use flamelake_model::series_traits::{MachineProcess, SeriesTraits, ThreadLabels};
 use flamelake_model::{Label, Labels, LabelsBuilder, label_name};

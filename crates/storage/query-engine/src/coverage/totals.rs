@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use flamelake_model::coverage::{GroupTotals, PoolMember, ProcessCoverage, PushSummary, append_or_merge_push};
+use flamelake_model::push_summary::PushSummary;
+use flamelake_query_model::coverage::{GroupTotals, PoolMember, ProcessCoverage, append_or_merge_push};
 
 use super::machine_pool::MachinePool;
 use super::processes::Processes;

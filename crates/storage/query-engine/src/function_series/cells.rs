@@ -1,12 +1,13 @@
 //! Accumulates the result of a function series query: a time series for each function and each combination of `group_by` label values (a
 //! group).
 
-use flamelake_model::function_series::{
-    AllFunctionsTotalSeries, FUNCTION_SERIES_POINTS_MAX, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult,
-    FunctionTimeSeries, TotalOfAllFunctionsAtTime,
+use flamelake_call_tree::table::UnpackedRows;
+use flamelake_call_tree::top_k::{SelfAndTotal, SelfAndTotalByNameId};
+use flamelake_model::function_selector::FunctionSelector;
+use flamelake_query_model::function_series::{
+    AllFunctionsTotalSeries, FUNCTION_SERIES_POINTS_MAX, FunctionSeriesPoint, FunctionSeriesResult, FunctionTimeSeries,
+    TotalOfAllFunctionsAtTime,
 };
-use flamelake_model::table::UnpackedRows;
-use flamelake_model::top_k::{SelfAndTotal, SelfAndTotalByNameId};
 use flamelake_symbols::SymbolSource;
 use foldhash::{HashMap, HashMapExt};
 

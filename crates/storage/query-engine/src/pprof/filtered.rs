@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::query::{QueryStats, SampleFilter};
-use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_pprof::{FunctionToIntern, PprofBuilder};
+use flamelake_query_model::query::{QueryStats, SampleFilter};
+use flamelake_query_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use flamelake_runtime::yield_to_other_tasks;
-use flamelake_symbols::{FilteredCallTree, SymbolDetailLevel, SymbolSource as _};
+use flamelake_stack_filtering::FilteredCallTree;
+use flamelake_symbols::{SymbolDetailLevel, SymbolSource as _};
 
 use super::{SymbolTranslator, slot};
 use crate::call_site::CallSite;

@@ -1,7 +1,7 @@
 //! Tests the rules by which results are kept and evicted.
 
-use flamelake_model::top_k::TrieSum;
-use flamelake_model::tree::Tree;
+use flamelake_call_tree::top_k::TrieSum;
+use flamelake_call_tree::tree::Tree;
 
 use super::*;
 

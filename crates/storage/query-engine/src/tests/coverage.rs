@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use flamelake_model::coverage::Coverage;
 use flamelake_model::empty_profile;
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService, fingerprint_process};
-use flamelake_model::query::kind;
+use flamelake_query_model::coverage::Coverage;
+use flamelake_query_model::query::kind;
 
 use super::*;
 
@@ -38,7 +38,7 @@ fn coverage(profiles: &[TestProfile], selector: &str, sample_labels: &SampleLabe
 }
 
 fn describe(coverage: &Coverage) -> Vec<String> {
-    let line = |process: &flamelake_model::coverage::ProcessCoverage| {
+    let line = |process: &flamelake_query_model::coverage::ProcessCoverage| {
         let sums = process
             .groups
             .iter()

@@ -1,10 +1,10 @@
 //! Tests that the optimised export paths give the same pprof profile as merging all samples first.
 
-use flamelake_model::query::kind;
-use flamelake_model::top_k::{Demand, HeaviestCallTreeNodes, HeaviestNodesSearch as _, SumSet, TopKSearchOutcome};
+use flamelake_call_tree::top_k::{Demand, HeaviestCallTreeNodes, HeaviestNodesSearch as _, SumSet, TopKSearchOutcome};
 use flamelake_pprof::{
     FlameGraphCutoff, PprofBuilder, PprofMetadata, UnsymbolisedLocationPolicy, try_append_pprof_metadata,
 };
+use flamelake_query_model::query::kind;
 
 use super::*;
 

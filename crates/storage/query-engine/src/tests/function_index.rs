@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchResult};
-use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::query::kind;
+use flamelake_model::function_selector::FunctionRegex;
+use flamelake_query_model::function_index::{FunctionOccurrence, FunctionSearchResult};
+use flamelake_query_model::query::kind;
 
 use super::*;
 

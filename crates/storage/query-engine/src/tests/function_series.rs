@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesResult, FunctionTimeSeries};
-use flamelake_model::query::kind;
-use flamelake_model::tree::Tree;
+use flamelake_call_tree::tree::Tree;
+use flamelake_model::function_selector::{FunctionRegex, FunctionSelector};
+use flamelake_query_model::function_series::{FunctionSeriesResult, FunctionTimeSeries};
+use flamelake_query_model::query::kind;
 
 use super::*;
 

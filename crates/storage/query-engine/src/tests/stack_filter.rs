@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use flamelake_model::function_series::FunctionSelector;
-use flamelake_model::query::{FunctionSeriesResult, kind};
-use flamelake_model::stack_filter::StackFilter;
-use flamelake_model::table::{FunctionTable, PackedRows};
-use flamelake_model::top_k::TrieSum;
-use flamelake_model::tree::Tree;
+use flamelake_call_tree::table::{FunctionTable, PackedRows};
+use flamelake_call_tree::top_k::TrieSum;
+use flamelake_call_tree::tree::Tree;
+use flamelake_model::function_selector::FunctionSelector;
+use flamelake_query_model::query::{FunctionSeriesResult, kind};
+use flamelake_query_model::stack_filter::StackFilter;
 
 use super::*;
 

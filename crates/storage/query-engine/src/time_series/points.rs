@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use flamelake_model::query::{ExemplarCandidate, PartialTimeSeriesPoint};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{Label, Labels, ProfileId, TimestampNs};
+use flamelake_query_model::query::{ExemplarCandidate, PartialTimeSeriesPoint};
 
 use crate::grid::TimeGrid;
 use crate::labels::{common_labels, without_annotations, without_names};

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use flamelake_model::function_series::SelfOrTotal;
+use flamelake_query_model::function_series::SelfOrTotal;
 use flamelake_readings::amount::format_count_with_noun;
 
 use super::result::{Comparison, FunctionCostChange, FunctionWithTooFewProfiles, TrafficAdjustedCostChange};

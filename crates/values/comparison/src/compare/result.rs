@@ -1,6 +1,6 @@
 //! The response of `POST /api/v1/compare`.
 
-use flamelake_model::function_series::SelfOrTotal;
+use flamelake_query_model::function_series::SelfOrTotal;
 use flamelake_readings::reading::{AggregatedProfileValue, QueryResultCaveat};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -7,7 +7,7 @@
 
 use std::ops::Range;
 
-use flamelake_model::function_series::SelfOrTotal;
+use flamelake_query_model::function_series::SelfOrTotal;
 use flamelake_readings::amount::{add_sign, format_aggregated_value};
 use flamelake_readings::reading::AggregationMethod;
 

@@ -3,7 +3,7 @@
 //! The summary states the change of the total cost, then the change in traffic, and then the cost corrected for traffic. Any growth that is
 //! not proven comes last.
 
-use flamelake_model::function_series::SelfOrTotal;
+use flamelake_query_model::function_series::SelfOrTotal;
 use flamelake_readings::percent::{NEGLIGIBLE_FRACTION, format_percent, format_percent_change};
 use flamelake_readings::reading::{AggregationMethod, QueryResultCaveat};
 

@@ -15,8 +15,8 @@ mod rows;
 use std::cell::Cell;
 use std::cmp::Reverse;
 
-use flamelake_model::function_series::SelfOrTotal;
-use flamelake_model::top_k::{CallPathId, SumSet};
+use flamelake_call_tree::top_k::{CallPathId, SumSet};
+use flamelake_query_model::function_series::SelfOrTotal;
 
 use self::function_trie::{FunctionTrie, NumberedPaths};
 use self::functions::{FunctionNumbers, match_anonymous};

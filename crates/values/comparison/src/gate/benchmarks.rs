@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_model::tree::{ROOT_NODE, Tree};
+use flamelake_call_tree::tree::{ROOT_NODE, Tree};
 
 use super::go_frames::{OUTSIDE, list_benchmarks, remove_package, split_by_benchmark};
 use super::{BenchmarkRun, SkippedBenchmark};

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_model::package::package_of;
-use flamelake_model::tree::Tree;
+use flamelake_call_tree::tree::Tree;
+use flamelake_frame_kinds::package::package_of;
 
 use super::BenchmarkRun;
 

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_model::package::package_of;
-use flamelake_model::tree::{InputTreeNode, Tree};
+use flamelake_call_tree::tree::{InputTreeNode, Tree};
+use flamelake_frame_kinds::package::package_of;
 
 use super::BenchmarkRun;
 

@@ -1,8 +1,9 @@
 //! Tests the gate on recorded benchmarks of github.com/google/uuid, and on synthetic files with known changes.
 #![expect(clippy::print_stdout, reason = "observed rates are worth a line")]
 
-use flamelake_model::package::{CodeOrigin, FunctionSymbol};
-use flamelake_model::stack_filter::{StackFilter, format_filter_term};
+use flamelake_frame_kinds::package::FunctionSymbol;
+use flamelake_frame_names::code_origin::CodeOrigin;
+use flamelake_query_model::stack_filter::{StackFilter, format_filter_term};
 use flamelake_testkit::recorded_runs::{self, read_recording, to_trees};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
@@ -134,7 +135,8 @@ fn a_well_known_library_is_own_code_in_its_own_benchmarks() {
     let filter = StackFilter::parse(&format_filter_term("as_own", &patterns[0])).unwrap();
     let is_own = |name: &&str| {
         let symbol = FunctionSymbol { name, ..FunctionSymbol::default() };
-        filter.correct_code_origin("", symbol, symbol.origin()).unwrap_or(symbol.origin()) == CodeOrigin::Own
+        flamelake_stack_filtering::correct_code_origin(&filter, "", symbol, symbol.origin()).unwrap_or(symbol.origin())
+            == CodeOrigin::Own
     };
     let own_code = ApplicationFunctions::from_names(builds[1].iter().flat_map(|run| run.whole.names()).filter(is_own));
     let [old, new] = builds;

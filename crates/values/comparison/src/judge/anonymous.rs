@@ -7,7 +7,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_model::tree::Tree;
+use flamelake_call_tree::tree::Tree;
 
 use super::names::{POSITION_MARK, stable_name};
 

@@ -7,10 +7,10 @@
 use std::cell::RefCell;
 use std::ops::Range;
 
+use flamelake_call_tree::top_k::{CallPathId, CallPathInterner, ROOT_PATH};
+use flamelake_call_tree::tree::{NameId, NameInterner, Tree};
+use flamelake_frame_kinds::package::is_application_code;
 use flamelake_model::greatest_common_divisor;
-use flamelake_model::package::is_application_code;
-use flamelake_model::top_k::{CallPathId, CallPathInterner, ROOT_PATH};
-use flamelake_model::tree::{NameId, NameInterner, Tree};
 use foldhash::{HashMap, HashMapExt};
 
 use super::anonymous::{AnonymousFunctions, BuildNames};

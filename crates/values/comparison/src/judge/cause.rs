@@ -5,8 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::frame_kind::{FrameKind, is_dispatching};
-use flamelake_model::package::{CodeOrigin, organisation_of, origin_of, package_of};
+use flamelake_frame_kinds::frame_kind::{FrameKind, is_dispatching};
+use flamelake_frame_kinds::package::{organisation_of, origin_of, package_of};
+use flamelake_frame_names::code_origin::CodeOrigin;
 
 use super::call_paths::{CallPaths, CostColumn, Function};
 

@@ -5,7 +5,8 @@
 
 use std::cell::LazyCell;
 
-use flamelake_model::package::{CodeOrigin, origin_of};
+use flamelake_frame_kinds::package::origin_of;
+use flamelake_frame_names::code_origin::CodeOrigin;
 use flamelake_readings::amount::format_count_with_noun;
 use flamelake_readings::percent::format_percent_change;
 

@@ -1,7 +1,7 @@
 //! Explains the growth of a function: the library or runtime function that has the additional cost, and the line that
 //! calls it.
 
-use flamelake_model::stack_filter::format_filter_term;
+use flamelake_query_model::stack_filter::format_filter_term;
 use flamelake_readings::report::{SourceFileLine, SourceLineCost};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use flamelake_model::package::{NO_PACKAGE, package_of};
+use flamelake_frame_kinds::package::{NO_PACKAGE, package_of};
 
 use super::call_paths::{CallPaths, CostColumn, complement, intersect};
 use super::controls::Controls;

@@ -18,8 +18,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use flamelake_model::frame_kind::is_dispatching;
-use flamelake_model::package::organisation_of;
+use flamelake_frame_kinds::frame_kind::is_dispatching;
+use flamelake_frame_kinds::package::organisation_of;
 
 use super::call_paths::{CallPaths, CostColumn, Function, contains, intersect};
 use super::cause::{

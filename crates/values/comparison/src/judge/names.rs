@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-use flamelake_model::frame_kind::FrameKind;
-use flamelake_model::frame_name::FrameName;
+use flamelake_frame_kinds::frame_kind::FrameKind;
+use flamelake_frame_names::frame_name::FrameName;
 
 /// Substrings that mark the generated part of a function name, as in Java's `$$Lambda`. The text after such a marker differs between
 /// processes or builds.

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
-use flamelake_model::package::{
+use flamelake_frame_kinds::package::{
     CallRole, NO_PACKAGE, StackContext, UnlistedLibraries, organisation_of, origin_of, package_of,
 };
 use foldhash::{HashMap, HashSet};

@@ -1,7 +1,7 @@
 //! Recognises work that a language runtime does, such as garbage collection, so that reports can use the familiar term
 //! instead of internal function names.
 
-use flamelake_model::frame_kind::FrameKind;
+use flamelake_frame_kinds::frame_kind::FrameKind;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -5,8 +5,8 @@
 
 use std::cell::OnceCell;
 
-use flamelake_model::top_k::{CallPathId, CallPathInterner};
-use flamelake_model::tree::{NameId, NameInterner};
+use flamelake_call_tree::top_k::{CallPathId, CallPathInterner};
+use flamelake_call_tree::tree::{NameId, NameInterner};
 
 use super::anonymous::AnonymousFunctions;
 use super::names::is_overhead;

@@ -1,7 +1,7 @@
 //! Names an excess: the code in which it is spent, and the own function that calls that code.
 
-use flamelake_model::frame_kind::{FrameKind, is_dispatching};
-use flamelake_model::package::CodeOrigin;
+use flamelake_frame_kinds::frame_kind::{FrameKind, is_dispatching};
+use flamelake_frame_names::code_origin::CodeOrigin;
 use flamelake_readings::report::SourceFileLine;
 
 use super::stacks::{CallTree, Costs, FunctionId, Sides};

@@ -1,7 +1,7 @@
 //! The control: a rise is a fault only if it clearly exceeds the growth of the work.
 
-use flamelake_model::frame_kind::FrameKind;
-use flamelake_model::package::CodeOrigin;
+use flamelake_frame_kinds::frame_kind::FrameKind;
+use flamelake_frame_names::code_origin::CodeOrigin;
 use flamelake_readings::topic::ProfileCategory;
 
 use super::cause::{Cause, Chain};

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::package::{CodeOrigin, FunctionSymbol};
+use flamelake_frame_kinds::package::FunctionSymbol;
+use flamelake_frame_names::code_origin::CodeOrigin;
 use flamelake_readings::report::SourceFileLine;
 
 use super::stacks::StretchStacks;

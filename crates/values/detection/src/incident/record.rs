@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use flamelake_model::function_series::FunctionSeriesResult;
 use flamelake_model::{MINUTE_MS, SECOND_MS};
+use flamelake_query_model::function_series::FunctionSeriesResult;
 use flamelake_readings::reading::{AggregationMethod, ProcessPushHistory};
 use flamelake_readings::totals::FilteredProfileAggregates;
 

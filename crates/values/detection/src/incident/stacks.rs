@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use flamelake_call_tree::tree::Tree;
 use flamelake_comparison::judge::anonymous::{AnonymousFunctions, list_anonymous};
 use flamelake_comparison::judge::names::{is_nameless, is_overhead, is_task_frame};
-use flamelake_model::frame_kind::FrameKind;
-use flamelake_model::package::CodeOrigin;
-use flamelake_model::tree::Tree;
+use flamelake_frame_kinds::frame_kind::FrameKind;
+use flamelake_frame_names::code_origin::CodeOrigin;
 use flamelake_readings::report::SourceFileLine;
 use foldhash::HashMap;
 

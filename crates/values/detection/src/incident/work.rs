@@ -1,6 +1,6 @@
 //! Measures by which factor the work has grown, in a pod and in one handler.
 
-use flamelake_model::frame_kind::FrameKind;
+use flamelake_frame_kinds::frame_kind::FrameKind;
 
 use super::minutes::median;
 use super::rise::Reference;

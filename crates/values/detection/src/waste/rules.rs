@@ -1,7 +1,7 @@
 //! The rules that recognise well-known kinds of wasted CPU time. Each rule is tested with recordings of a Go program and a Java program,
 //! with and without the wasteful code.
 
-use flamelake_model::frame_kind::FrameKind;
+use flamelake_frame_kinds::frame_kind::FrameKind;
 
 /// Where to look for the code that causes a kind of waste.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,13 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use flamelake_call_tree::tree::Tree;
 use flamelake_comparison::judge::call_paths::join_ranges;
 use flamelake_comparison::judge::growth::AverageProcessUsage;
 use flamelake_comparison::judge::own_code::ApplicationFunctions;
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::selector::Selector;
 use flamelake_model::sender::SenderKind;
-use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, MINUTE_MS};
 use flamelake_readings::reading::{ProfileAggregator, ProfilingPeriod};
 

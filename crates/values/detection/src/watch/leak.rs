@@ -7,15 +7,15 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use flamelake_call_tree::top_k::TrieSum;
+use flamelake_call_tree::tree::Tree;
 use flamelake_comparison::judge::growth::AverageProcessUsage;
 use flamelake_comparison::judge::noise::quantile;
 use flamelake_comparison::judge::subject::MeasuredResource;
+use flamelake_frame_kinds::frame_kind::FrameKind;
+use flamelake_frame_kinds::package::is_application_code;
 use flamelake_model::HOUR_MS;
-use flamelake_model::frame_kind::FrameKind;
-use flamelake_model::function_series::FunctionSelector;
-use flamelake_model::package::is_application_code;
-use flamelake_model::top_k::TrieSum;
-use flamelake_model::tree::Tree;
+use flamelake_model::function_selector::FunctionSelector;
 use flamelake_readings::amount::format_aggregated_value;
 use serde::{Deserialize, Serialize};
 

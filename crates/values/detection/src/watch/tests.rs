@@ -10,8 +10,8 @@ mod machines;
 
 use std::collections::BTreeMap;
 
+use flamelake_call_tree::tree::Tree;
 use flamelake_model::selector::Selector;
-use flamelake_model::tree::Tree;
 use flamelake_model::{HOUR_MS, Labels};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};

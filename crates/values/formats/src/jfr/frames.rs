@@ -1,6 +1,6 @@
 //! Builds the function names for the stack frames of a JFR recording, so that the same code has the same name in every recording.
 
-use flamelake_model::java_name::{self, ALLOCATED_CLASS_PREFIX};
+use flamelake_frame_names::java_name::{self, ALLOCATED_CLASS_PREFIX};
 
 use crate::jfr::pools::{Pools, TRUNCATED};
 

@@ -276,7 +276,7 @@ fn an_allocation_ends_in_its_class() {
         assert_eq!((named.samples, named.totals["memory:alloc_sample_bytes:bytes"]), (3, 32));
         for frame in ["new long[]", "new java.lang.String[][]", "new shop.Cart"] {
             assert!(named.texts.contains(&frame.to_owned()), "{frame}");
-            assert!(!flamelake_model::package::is_application_code(frame), "{frame}");
+            assert!(!flamelake_frame_kinds::package::is_application_code(frame), "{frame}");
         }
     }
     assert_eq!(read("javaspy", false).samples, 1);

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use flamelake_model::frame_kind::{FrameKind, KERNEL_FOLDER};
+use flamelake_frame_kinds::frame_kind::{FrameKind, KERNEL_FOLDER};
 use flamelake_model::sender::SenderKind;
 use flamelake_model::{is_gauge_profile_type, label_name};
 use flamelake_pprof::{

@@ -63,13 +63,13 @@ impl Pattern {
 }
 
 /// Compiles an RE2 pattern that must match the whole text. Matching takes bounded memory and linear time.
-pub(crate) fn compile_anchored(pattern: &str) -> Result<Regex, String> {
+pub fn compile_anchored(pattern: &str) -> Result<Regex, String> {
     compile(&format!("^(?s:{})$", Translator::run(pattern)?), PROGRAM_BYTES_MAX)
 }
 
 /// Compiles an RE2 pattern that may match any part of a text. `program_bytes_max` limits the size of the compiled program, and thereby the
 /// matching time per input byte.
-pub(crate) fn compile_search(pattern: &str, program_bytes_max: usize) -> Result<Regex, String> {
+pub fn compile_search(pattern: &str, program_bytes_max: usize) -> Result<Regex, String> {
     compile(&Translator::run(pattern)?, program_bytes_max)
 }
 

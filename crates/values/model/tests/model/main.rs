@@ -1,4 +1,4 @@
-//! The property tests and fuzz tests of the value types. They share one test binary, because each binary must be linked.
+//! The property tests and fuzz tests of selectors. They share one test binary, because each binary must be linked.
 
 mod fuzz;
 mod laws;

@@ -1,9 +1,9 @@
 //! Tests of `PprofBuilder`: merging, truncation, trimming for PGO, and encoding.
 
-use flamelake_model::query::kind::GoPgoOptions;
 use flamelake_model::{ProfileType, TimestampMs};
 use flamelake_pprof::frame::Line;
 use flamelake_pprof::{FunctionToIntern, MappingDescriptor, PprofBuilder, PprofMetadata};
+use flamelake_query_model::query::kind::GoPgoOptions;
 use proptest::prelude::*;
 use prost::Message;
 

@@ -4,7 +4,7 @@
 
 use std::fmt::Write as _;
 
-use flamelake_model::tree::Tree;
+use flamelake_call_tree::tree::Tree;
 
 use super::{CallGraph, CallGraphCall, CallGraphFunction, CallGraphLimits};
 

@@ -1,6 +1,6 @@
 //! Sums the stacks of a call tree by function and by call. A stack that repeats a function or a call counts once for it.
 
-use flamelake_model::tree::{NameId, NodeId, ROOT_NODE, Tree};
+use flamelake_call_tree::tree::{NameId, NodeId, ROOT_NODE, Tree};
 use foldhash::{HashMap, HashSet};
 
 /// The cost of a function in the integers of its tree.

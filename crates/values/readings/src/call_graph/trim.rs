@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use flamelake_model::tree::{NameId, Tree};
+use flamelake_call_tree::tree::{NameId, Tree};
 use foldhash::{HashMap, HashSet};
 
 use super::stacks::{CallCost, FunctionCost};

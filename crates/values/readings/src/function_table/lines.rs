@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_model::package::is_script_file;
-use flamelake_model::stack_filter::SourceLineInFunction;
+use flamelake_frame_names::position::SourceLineInFunction;
+use flamelake_frame_names::source_file::is_script_file;
 
 use super::FunctionCostTable;
 use crate::amount::format_aggregated_value;

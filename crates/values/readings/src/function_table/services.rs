@@ -1,7 +1,7 @@
 //! Counts the services that run the listed functions and packages of a table.
 
-use flamelake_model::package::package_of;
-use flamelake_model::table::FunctionTable;
+use flamelake_call_tree::table::FunctionTable;
+use flamelake_frame_kinds::package::package_of;
 use foldhash::{HashMap, HashSet};
 
 use crate::report::{FunctionRow, PackageRow};

@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::coverage::{Coverage, PushSummary};
+use flamelake_model::push_summary::PushSummary;
 use flamelake_model::sender::SenderKind;
 use flamelake_model::{HOUR_MS, Labels};
+use flamelake_query_model::coverage::Coverage;
 
 use super::periods::{ProfilingPeriod, hold_own_time, hold_summaries};
 use super::sampling::take_kept_share;

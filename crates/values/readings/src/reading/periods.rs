@@ -6,7 +6,7 @@
 //! The start and the end of the profiled time need a correction. Suppose that two pods run all the time, but the first push of one comes 10
 //! s after that of the other. Both are counted from the earlier push, because they would otherwise add up to less than two pods.
 
-use flamelake_model::coverage::{CONTINUOUS_PROFILING_GAP_MAX_MS, PushSummary};
+use flamelake_model::push_summary::{CONTINUOUS_PROFILING_GAP_MAX_MS, PushSummary};
 
 use super::steady::SteadyRun;
 

@@ -2,9 +2,10 @@
 
 use std::collections::HashMap;
 
-use flamelake_model::coverage::{PoolMember, PushSummary};
 use flamelake_model::label_name::TENANT_ID;
+use flamelake_model::push_summary::PushSummary;
 use flamelake_model::sender::SenderKind;
+use flamelake_query_model::coverage::PoolMember;
 
 use super::ProcessPushHistory;
 use super::periods::{ProfilingPeriod, hold_own_time};

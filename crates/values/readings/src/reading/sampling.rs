@@ -1,7 +1,7 @@
 //! Determines which fraction of a process's profiles was stored, when sampling rules drop profiles during ingestion
 //! (docs/ingest.md#usage-groups-and-sampling).
 
-use flamelake_model::coverage::GroupTotals;
+use flamelake_query_model::coverage::GroupTotals;
 
 use super::{ProcessPushHistory, QueryResultCaveat};
 

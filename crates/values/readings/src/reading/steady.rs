@@ -5,8 +5,9 @@
 
 use std::collections::HashMap;
 
-use flamelake_model::coverage::{CONTINUOUS_PROFILING_GAP_MAX_MS, ProcessCoverage, PushSummary};
+use flamelake_model::push_summary::{CONTINUOUS_PROFILING_GAP_MAX_MS, PushSummary};
 use flamelake_model::{Labels, MINUTE_MS, SECOND_MS, label_name};
+use flamelake_query_model::coverage::ProcessCoverage;
 
 /// Pushes are steady while they are at most this far apart. That allows for one lost push of the usual agents.
 const INTERVAL_MAX_MS: i64 = 40 * SECOND_MS;

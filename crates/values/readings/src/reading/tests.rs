@@ -4,9 +4,10 @@ mod charts;
 mod machines;
 mod money;
 
-use flamelake_model::coverage::{ProcessCoverage, PushSummary};
 use flamelake_model::process::fingerprint_process;
+use flamelake_model::push_summary::PushSummary;
 use flamelake_model::{TimeRange, TimestampMs};
+use flamelake_query_model::coverage::ProcessCoverage;
 use proptest::prelude::*;
 
 use super::*;

@@ -334,9 +334,10 @@ fn running_maxima(pairs: impl Iterator<Item = (i64, i64)>) -> Vec<(i64, i64)> {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::coverage::{Coverage, GroupTotals, ProcessCoverage, PushSummary};
     use flamelake_model::process::SampleLabelNamesByService;
+    use flamelake_model::push_summary::PushSummary;
     use flamelake_model::{Labels, ProfileType, TimeRange, TimestampMs};
+    use flamelake_query_model::coverage::{Coverage, GroupTotals, ProcessCoverage};
 
     use super::*;
     use crate::reading::{ProfileAggregationParams, ProfileAggregator, TimeSteps};

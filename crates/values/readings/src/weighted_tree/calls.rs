@@ -11,7 +11,7 @@ use std::cmp::Ordering;
 use std::collections::{BinaryHeap, HashMap};
 use std::ops::AddAssign;
 
-use flamelake_model::tree::{ROOT_NODE, TRUNCATED_NODE_NAME};
+use flamelake_call_tree::tree::{ROOT_NODE, TRUNCATED_NODE_NAME};
 
 use super::WeightedCallTree;
 use crate::cost::RawAndWeightedCost;

@@ -5,7 +5,9 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use flamelake_model::dwz::{SupplementaryDebugFileLink, append_dwz_supplement_file, debug_sup_checksum_or_build_id};
+use flamelake_debug_files::dwz::{
+    SupplementaryDebugFileLink, append_dwz_supplement_file, debug_sup_checksum_or_build_id,
+};
 use object::{Object as _, ObjectSection as _};
 
 use super::{Candidate, Content};

@@ -7,7 +7,7 @@ use std::hash::{DefaultHasher, Hash, Hasher as _};
 use flamelake_api::google::v1::{Function, Label, Line, Location, Profile, Sample, ValueType};
 use flamelake_api::push::v1::RawProfileSeries;
 use flamelake_client::push;
-use flamelake_model::package::package_of;
+use flamelake_frame_kinds::package::package_of;
 use flamelake_model::{HOUR_MS, MINUTE_MS};
 use prost::Message as _;
 use uuid::Uuid;

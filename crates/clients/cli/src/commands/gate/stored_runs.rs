@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
+use flamelake_call_tree::tree::{InputTreeNode, ROOT_NODE, Tree};
 use flamelake_client::compare::format_filter_keeping_gc;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection, TABLE_ROWS_MAX};
@@ -12,8 +13,7 @@ use flamelake_comparison::gate::{
     BenchmarkCheckReport, BenchmarkRegressionSettings, BenchmarkRun, SkippedBenchmark, compare_benchmark_runs,
     function_regexes_for_benchmarked_modules,
 };
-use flamelake_model::stack_filter::{StackFilter, format_filter_term};
-use flamelake_model::tree::{InputTreeNode, ROOT_NODE, Tree};
+use flamelake_query_model::stack_filter::{StackFilter, format_filter_term};
 use flamelake_readings::kind::group_equivalent_profile_types;
 use flamelake_readings::reading::AggregationMethod;
 use flamelake_readings::report::{AggregatedProfileReport, CallerOrCalleeRow};

@@ -7,15 +7,15 @@ use flamelake_api::roles::{
     AppendRequest, Budget, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _, WalFlushWatermark,
 };
 use flamelake_block::reader::BlockReader;
+use flamelake_call_tree::tree::Tree;
 use flamelake_catalog::{CatalogConfig, CatalogStore};
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar};
 use flamelake_journal::{JournalConfig, LogStore, open_log_store};
-use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::selector::Selector;
-use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
 use flamelake_query_engine::execute_query;
+use flamelake_query_model::query::{Query, Selection, kind};
 use flamelake_runtime::clock::{SharedClock, SystemClock};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_testkit::ProfileFrameBuilder;
@@ -105,18 +105,18 @@ impl Process {
             let reader = BlockReader::open(self.bucket.clone(), &tenant(), *ulid).await.unwrap();
             answers.push(execute_query(&reader, &query).await.unwrap());
         }
-        let mut merged = flamelake_model::tree::Tree::default();
+        let mut merged = flamelake_call_tree::tree::Tree::default();
         for answer in answers {
             assert!(answer.stats.excluded.is_empty());
             let tree = Tree::try_from(answer.result).unwrap();
             merged.merge(&tree);
         }
-        let mut want = flamelake_model::tree::Tree::default();
+        let mut want = flamelake_call_tree::tree::Tree::default();
         for number in numbers {
             want.add(["main", &format!("f{number}")], 1);
         }
-        let view = |tree: &flamelake_model::tree::Tree| {
-            flamelake_model::flamegraph::FlameGraph::new(&tree.truncated_view(None))
+        let view = |tree: &flamelake_call_tree::tree::Tree| {
+            flamelake_call_tree::flamegraph::FlameGraph::new(&tree.truncated_view(None))
         };
         assert_eq!(view(&merged), view(&want));
     }

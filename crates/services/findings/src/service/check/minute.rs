@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use flamelake_detection::incident::HISTORY;
 use flamelake_detection::overview::FirstLead;
 use flamelake_model::{DAY_MS, MINUTE_MS, StatusError, TenantId};
-use flamelake_query_api::{QueryApi, TenantMinute};
+use flamelake_overview::{Overviews, TenantMinute};
 use futures::future::join_all;
 use tokio::sync::{OnceCell, Semaphore};
 
@@ -36,7 +36,7 @@ pub struct MinuteCheck(pub(crate) Arc<dyn CheckMinute>);
 
 impl MinuteCheck {
     /// Creates a check that reads through `api`, and whose cache may take `bytes_max`.
-    pub fn new(api: QueryApi, bytes_max: usize) -> Self {
+    pub fn new(api: Overviews, bytes_max: usize) -> Self {
         let free_bytes = Arc::new(Semaphore::new(bytes_max.min(Semaphore::MAX_PERMITS)));
         Self(Arc::new(ProfileCheck { api, free_bytes }))
     }
@@ -87,7 +87,7 @@ pub(crate) struct TenantMemory {
 
 #[derive(Debug)]
 struct ProfileCheck {
-    api: QueryApi,
+    api: Overviews,
     /// Has one permit for each byte that is left for detectors.
     free_bytes: Arc<Semaphore>,
 }

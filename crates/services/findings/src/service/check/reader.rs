@@ -4,20 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
+use flamelake_call_tree::tree::{InputTreeNode, Tree};
 use flamelake_config::Limits;
 use flamelake_detection::watch::{
     MeasuredResource, ProfileSelection, ReadCallTreeFn, RequestRateSeries, ServiceUsageHistory, TimeSpan,
     USAGE_HISTORY_STEP_MS, environment_name_from_labels,
 };
-use flamelake_model::function_series::FunctionSelector;
+use flamelake_frame_names::position::SourceLineInFunction;
+use flamelake_model::function_selector::FunctionSelector;
 use flamelake_model::label_meaning::WellKnownLabelKind;
-use flamelake_model::query::{FunctionSeriesQuery, PartialResult, Query, SampleFilter, Selection, kind};
 use flamelake_model::selector::Selector;
-use flamelake_model::stack_filter::{FrameGranularity, SourceLineInFunction, StackFilter};
-use flamelake_model::tree::{InputTreeNode, Tree};
 use flamelake_model::{
     Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, is_gauge_profile_type, label_name,
 };
+use flamelake_query_model::query::{FunctionSeriesQuery, PartialResult, Query, SampleFilter, Selection, kind};
+use flamelake_query_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_readings::function_table::FunctionCostTable;
 use flamelake_readings::kind::is_preferred_over_duplicate;
 use flamelake_readings::reading::{AggregatedProfileValue, ProfileAggregationParams, ProfileAggregator, TimeSteps};

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use flamelake_detection::finding::{Finding, FindingState, FindingsOverview};
 use flamelake_detection::overview::{FirstLead, FirstLeadList};
 use flamelake_model::{StatusError, TenantId};
-use flamelake_query_api::StoredFindings;
+use flamelake_overview::StoredFindings;
 use flamelake_readings::amount::format_count_with_noun;
 use flamelake_readings::reading::QueryResultCaveat;
 

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use flamelake_model::top_k::CallPathId;
+use flamelake_call_tree::top_k::CallPathId;
 
 use super::functions::FunctionNumbers;
 use crate::judge::call_paths::{CallPaths, NodePlace, contains};

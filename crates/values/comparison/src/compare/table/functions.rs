@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use flamelake_model::frame_name::FrameName;
-use flamelake_model::top_k::CallPathInterner;
-use flamelake_model::tree::NameId;
+use flamelake_call_tree::top_k::CallPathInterner;
+use flamelake_call_tree::tree::NameId;
+use flamelake_frame_names::frame_name::FrameName;
 
 use super::{IN_BASELINE, IN_BOTH, IN_CANDIDATE};
 use crate::judge::anonymous::{AnonymousFunctions, BuildNames};

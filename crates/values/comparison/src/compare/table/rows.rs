@@ -1,6 +1,6 @@
 //! The rows of a comparison's table: the samples of one time slice or one process. They show how much the costs vary.
 
-use flamelake_model::top_k::SumSet;
+use flamelake_call_tree::top_k::SumSet;
 
 use super::function_trie::{FunctionTrie, NumberedPaths};
 use super::{ComparisonTable, OWN, TESTED_MAX, TIME_SLICES_MAX, TOTAL};

@@ -1,6 +1,6 @@
 //! Adds up the call trees of the baseline or of the candidate, per call path.
 
-use flamelake_model::top_k::{CallPathId, CallPathInterner, ROOT_PATH, SumSet};
+use flamelake_call_tree::top_k::{CallPathId, CallPathInterner, ROOT_PATH, SumSet};
 
 /// The self values of the call paths on one side of a comparison.
 #[derive(Debug)]

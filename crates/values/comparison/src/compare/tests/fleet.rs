@@ -1,6 +1,6 @@
 //! Builds the observations of a side from known costs, and draws the random numbers of the simulations.
 
-use flamelake_model::tree::Tree;
+use flamelake_call_tree::tree::Tree;
 use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod};
 use rand::RngExt;
 use rand::rngs::StdRng;

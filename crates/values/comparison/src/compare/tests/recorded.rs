@@ -1,6 +1,6 @@
 //! Compares runs of real programs in three languages. Half of them were recorded beside a busy loop.
 
-use flamelake_model::tree::Tree;
+use flamelake_call_tree::tree::Tree;
 use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod};
 use flamelake_testkit::recorded_runs::{RecordedRun, read_runs, to_trees};
 use rand::SeedableRng;

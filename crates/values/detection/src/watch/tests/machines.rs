@@ -1,8 +1,9 @@
 //! Tests the history of a process that a profiler of a whole machine has sampled.
 
-use flamelake_model::coverage::{Coverage, GroupTotals, ProcessCoverage, PushSummary};
+use flamelake_model::push_summary::PushSummary;
 use flamelake_model::sender::SenderKind;
 use flamelake_model::{ProfileType, TimeRange, TimestampMs};
+use flamelake_query_model::coverage::{Coverage, GroupTotals, ProcessCoverage};
 use flamelake_readings::reading::{ProfileAggregationParams, ProfileAggregator, TimeSteps};
 
 use super::*;

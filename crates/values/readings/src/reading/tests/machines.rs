@@ -1,6 +1,6 @@
 //! Tests the rates of processes that a profiler of a whole machine has sampled.
 
-use flamelake_model::coverage::PoolMember;
+use flamelake_query_model::coverage::PoolMember;
 
 use super::*;
 

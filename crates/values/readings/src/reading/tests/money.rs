@@ -1,7 +1,7 @@
 //! Tests two situations that could falsify a cost: sampling rules that drop profiles, and two profilers that measure
 //! one process.
 
-use flamelake_model::coverage::merge_adjacent_summaries;
+use flamelake_query_model::coverage::merge_adjacent_summaries;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 

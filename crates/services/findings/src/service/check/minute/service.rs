@@ -7,7 +7,7 @@ use flamelake_detection::finding::{Finding, FindingState, FindingsOverview, Trou
 use flamelake_detection::incident::recovery::{Course, RecentProfiles};
 use flamelake_detection::overview::FirstLead;
 use flamelake_model::StatusError;
-use flamelake_query_api::{IncidentVerdict, MinuteVerdicts, Reading, ServiceDetector, ServiceMinute};
+use flamelake_overview::{IncidentVerdict, MinuteVerdicts, Reading, ServiceDetector, ServiceMinute};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::SharedMinute;

@@ -1,0 +1,114 @@
+//! Asks once for many services (docs/design/findings.md#asking-once).
+//!
+//! The detectors of a batch of services run side by side, and each asks as if it were alone. Their queries wait until every detector
+//! waits. Those that differ only in their service then run as one *joint query*, and `split` gives each service its part of the answer.
+
+mod split;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::Arc;
+
+use flamelake_model::{ErrorCode, StatusError, TenantId};
+use flamelake_query_frontend::QueryFrontend;
+use flamelake_query_frontend::waiting_room::{Question, Seat, WaitingRoom};
+use flamelake_query_model::query::{PartialResult, Query};
+use flamelake_runtime::query_memory::QueryMemoryAccount;
+use futures::{StreamExt as _, stream};
+use parking_lot::Mutex;
+
+use self::split::{Part, find_service, join_queries, split_result, to_common_form};
+
+/// At most this many detectors compute at once, and this many queries run. More would delay pushes and the tenant's own requests.
+const AT_ONCE: usize = 2;
+
+/// Runs the queries of one check of a tenant.
+#[derive(Debug)]
+pub(crate) struct JointQueries {
+    api: QueryFrontend,
+    tenant: TenantId,
+    room: Arc<WaitingRoom>,
+    /// The answers that concern no single service, by the keys of their queries.
+    of_tenant: Mutex<HashMap<u64, PartialResult>>,
+    hasher: RandomState,
+}
+
+impl JointQueries {
+    pub(crate) fn new(api: &QueryFrontend, tenant: &TenantId) -> Self {
+        Self {
+            api: api.clone(),
+            tenant: tenant.clone(),
+            room: WaitingRoom::new(AT_ONCE),
+            of_tenant: Mutex::default(),
+            hasher: RandomState::new(),
+        }
+    }
+
+    pub(crate) fn add_seat(&self) -> Arc<Seat> {
+        self.room.add_seat()
+    }
+
+    /// Answers the questions of all seats, until the last one is dropped.
+    pub(crate) async fn serve(&self) {
+        while let Some(questions) = self.room.wait_for_questions().await {
+            let mut groups = BTreeMap::<u64, Vec<Question>>::new();
+            for question in questions {
+                groups.entry(self.make_key(&question.query)).or_default().push(question);
+            }
+            let answers = Vec::from_iter(groups.into_iter().map(|(key, group)| self.answer(key, group)));
+            stream::iter(answers).buffer_unordered(AT_ONCE).count().await;
+        }
+    }
+
+    /// Queries with the same key can be asked together.
+    fn make_key(&self, query: &Query) -> u64 {
+        self.hasher.hash_one((find_service(query).is_some(), to_common_form(query)))
+    }
+
+    async fn answer(&self, key: u64, mut group: Vec<Question>) {
+        if group.len() > 1 && find_service(&group[0].query).is_some() {
+            group = self.answer_jointly(group).await;
+        }
+        for Question { query, reply } in group {
+            drop(reply.send(self.answer_alone(key, query).await));
+        }
+    }
+
+    /// Returns the questions that must be asked alone, so that one service that is too large or damaged does not fail the others.
+    async fn answer_jointly(&self, group: Vec<Question>) -> Vec<Question> {
+        let queries = Vec::from_iter(group.iter().map(|question| &question.query));
+        let Some(joint) = join_queries(&queries) else { return group };
+        let parts = match self.run(joint).await {
+            Ok(result) => split_result(&queries, result),
+            Err(error) if error.code == ErrorCode::Unavailable => vec![Part::Answer(Err(error)); group.len()],
+            Err(_) => return group,
+        };
+        let mut alone = Vec::new();
+        for (question, part) in group.into_iter().zip(parts) {
+            match part {
+                Part::Answer(answer) => drop(question.reply.send(answer)),
+                Part::AskAgain => self.room.add_question(question),
+                Part::AskAlone => alone.push(question),
+            }
+        }
+        alone
+    }
+
+    async fn answer_alone(&self, key: u64, query: Query) -> Result<PartialResult, StatusError> {
+        if let Some(known) = self.of_tenant.lock().get(&key) {
+            return Ok(known.clone());
+        }
+        let is_of_tenant = find_service(&query).is_none();
+        let result = self.run(query).await?;
+        if is_of_tenant {
+            self.of_tenant.lock().insert(key, result.clone());
+        }
+        Ok(result)
+    }
+
+    async fn run(&self, query: Query) -> Result<PartialResult, StatusError> {
+        self.api.execute_for_check(&self.tenant, query, &QueryMemoryAccount::default()).await
+    }
+}

@@ -1,0 +1,218 @@
+//! Finds the marks that the background check has not stored (docs/design/overview.md#marks). Short samples of all services show the
+//! suspects, and the detector then judges each of them, as it does for an overview.
+
+use std::collections::BTreeSet;
+
+use flamelake_detection::finding::TroubleKind;
+use flamelake_detection::incident::RECENT;
+use flamelake_detection::overview::FirstLeadList;
+use flamelake_detection::overview::suspects::{FleetSamples, ProbeKind, SampleTime, Suspect, list_sample_times};
+use flamelake_model::label_meaning::WellKnownLabelKind;
+use flamelake_model::{Labels, StatusError, label_name};
+use flamelake_query_frontend::blocking::run_blocking;
+use flamelake_query_frontend::request::Request;
+use flamelake_query_frontend::selection::{join_first_names, missing_data_notes};
+use flamelake_query_model::query::{Query, Selection, kind};
+use flamelake_readings::kind::EquivalentProfileTypes;
+use flamelake_readings::reading::QueryResultCaveat;
+use flamelake_readings::topic::{OWN_CODE_IN_HANDLERS_FILTER, group_types_for_overview, includes_idle_thread_time};
+use futures::future::try_join_all;
+
+use super::detection::Look;
+use super::incident::{MarkedService, mark_service};
+use super::records::Records;
+use super::source::KindProfiles;
+use super::tenant_service::{list_key_labels, split_service_key, to_service_key};
+use super::{KINDS_MAX, StoredFindings};
+use crate::Overviews;
+
+/// At most so many services are examined, `SERVICES_AT_ONCE` of them concurrently.
+const SERVICES_MAX: usize = 50;
+const SERVICES_AT_ONCE: usize = 4;
+/// At most so many kinds of measurement are sampled. The services of a fleet do not all send the same kinds.
+const FLEET_KINDS_MAX: usize = 2 * KINDS_MAX;
+
+impl Overviews {
+    /// Lists the selected services that have a lead at the end of the range.
+    pub(crate) async fn list_first_leads(
+        &self,
+        request: &Request,
+        selector: &str,
+        (start, end): (i64, i64),
+        findings: &dyn StoredFindings,
+    ) -> Result<FirstLeadList, StatusError> {
+        let mut list = FirstLeadList::default();
+        let Some(selection) = self.check_selection(request, selector, start, end).await? else { return Ok(list) };
+        let selection = self.select_history(request, &selection);
+        let mut kinds = self.list_fleet_kinds(request, &selection).await?;
+        if kinds.len() > FLEET_KINDS_MAX {
+            let names = Vec::from_iter(kinds.drain(FLEET_KINDS_MAX..).map(|kind| kind.name));
+            let text =
+                format!("These kinds of measurement were not searched for trouble: {}.", join_first_names(&names));
+            list.notes.push(QueryResultCaveat::new("kinds_left_out", text));
+        }
+        let mut probes = Vec::new();
+        for kind in kinds {
+            probes.extend(list_probes(Box::pin(self.open_source(request, kind, &selection)).await?));
+        }
+
+        let mut suspects = Box::pin(list_suspects(&probes)).await?;
+        if suspects.len() > SERVICES_MAX {
+            let count = suspects.len();
+            let text = format!(
+                "The last minutes of {count} services may differ from usual, but only the {SERVICES_MAX} with the largest change were examined."
+            );
+            list.notes.push(QueryResultCaveat::new("services_left_out", text));
+            suspects.truncate(SERVICES_MAX);
+        }
+        let search = FirstLeadSearch { api: self, request, selection: &selection, probes: &probes, findings };
+        for some in suspects.chunks(SERVICES_AT_ONCE) {
+            let reads = Vec::from_iter(some.iter().map(|suspect| Box::pin(search.search_in_own_tenant(suspect))));
+            for (marked, note) in try_join_all(reads).await? {
+                if let Some(MarkedService { mark, incident }) = marked {
+                    list.marks.push(mark);
+                    list.findings.extend(incident);
+                }
+                list.notes.extend(note.filter(|note| list.notes.iter().all(|known| known.kind != note.kind)));
+            }
+        }
+        list.sort_by_urgency();
+        list.notes.extend(missing_data_notes(None, &request.list_excluded()));
+        Ok(list)
+    }
+
+    /// Lists the kinds of measurement that the services sent in the range or in the day before it, because they may be silent now.
+    async fn list_fleet_kinds(
+        &self,
+        request: &Request,
+        selection: &Selection,
+    ) -> Result<Vec<EquivalentProfileTypes>, StatusError> {
+        let selection = self.extend_to_day_before(request, selection);
+        let query = Query::new(selection, kind::LabelSets { names: vec![label_name::PROFILE_TYPE.to_owned()] });
+        let sets: BTreeSet<Labels> = self.frontend.execute(request, query).await?;
+        let types = sets.iter().filter_map(|set| set.get(label_name::PROFILE_TYPE)).map(str::to_owned);
+        Ok(group_types_for_overview(&Vec::from_iter(types)))
+    }
+}
+
+/// The profiles of all selected services in one kind of measurement, with the stack filter under which they are sampled.
+type Probe<'a> = KindProfiles<'a>;
+
+/// Returns the probes for one kind of measurement. Idle threads can hide a wait, so a kind that has them is also sampled in requests,
+/// and in own code.
+fn list_probes(fleet: KindProfiles<'_>) -> Vec<Probe<'_>> {
+    if !includes_idle_thread_time(&fleet.kind) {
+        return vec![fleet];
+    }
+    let in_requests = fleet.with_stacks(OWN_CODE_IN_HANDLERS_FILTER);
+    let in_own_code = fleet.with_stacks("own");
+    let whole = if fleet.kind.name == "wall" { fleet.into_cpu_time() } else { fleet };
+    vec![whole, in_requests, in_own_code]
+}
+
+fn classify(probe: &Probe<'_>) -> ProbeKind {
+    if probe.is_cpu_time {
+        ProbeKind::CpuTime
+    } else if probe.stacks == "own" {
+        ProbeKind::OwnWaits
+    } else {
+        ProbeKind::Other
+    }
+}
+
+async fn list_suspects(probes: &[Probe<'_>]) -> Result<Vec<Suspect>, StatusError> {
+    let mut samples = FleetSamples::new(probes.iter().map(classify).collect());
+    for (index, probe) in probes.iter().enumerate() {
+        let by_service = list_key_labels(probe.request);
+        // A service may have run only between two samples, and be silent now.
+        let of_cpu_time = if probe.is_cpu_time { probe.selections() } else { Vec::new() };
+        for selection in of_cpu_time {
+            let names = by_service.iter().map(|name| (*name).to_owned()).collect();
+            let sets: BTreeSet<Labels> =
+                probe.api.frontend.execute(probe.request, Query::new(selection, kind::LabelSets { names })).await?;
+            let services = sets.iter().filter_map(|set| to_service_key(|name| set.get(name)));
+            services.for_each(|service| samples.add_service(service, index));
+        }
+        let pod_labels = WellKnownLabelKind::PROCESS_IDENTITY
+            .iter()
+            .filter_map(|kind| probe.find_label(kind.label_names().iter().copied()));
+        let by_pod = Vec::from_iter(by_service.iter().copied().chain(pod_labels));
+        for (time, span) in list_sample_times(probe.find_end_ms()) {
+            if !probe.can_read(span.from_ms) {
+                continue;
+            }
+            let labels = if time == SampleTime::Now { &by_pod[..] } else { by_service };
+            for row in Box::pin(probe.during(span).read_rows(labels)).await? {
+                if let Some(service) = to_service_key(|name| row.labels.get(name).map(String::as_str)) {
+                    samples.add_sample(service, index, time, &row.reading);
+                }
+            }
+        }
+    }
+    run_blocking(move || samples.list_suspects()).await
+}
+
+/// Examines the suspects of one request.
+struct FirstLeadSearch<'a> {
+    api: &'a Overviews,
+    request: &'a Request,
+    selection: &'a Selection,
+    probes: &'a [Probe<'a>],
+    findings: &'a dyn StoredFindings,
+}
+
+impl<'a> FirstLeadSearch<'a> {
+    /// Like [`Self::find_first_lead`], for a suspect that is named by its key. It is examined as its own tenant would examine it.
+    async fn search_in_own_tenant(
+        &self,
+        keyed: &Suspect,
+    ) -> Result<(Option<MarkedService>, Option<QueryResultCaveat>), StatusError> {
+        let (tenant, service) = split_service_key(&keyed.service);
+        let suspect = Suspect { service: service.to_owned(), ..keyed.clone() };
+        let Some(tenant) = tenant else { return Box::pin(self.find_first_lead(&suspect)).await };
+        let request = &self.request.of_tenant(tenant);
+        let asked = self.selection.range;
+        let Some(range) = self.api.frontend.checked_range(request, asked.start().0, asked.end().0).await? else {
+            return Ok((None, None));
+        };
+        let selection = &Selection { range, ..self.selection.clone() };
+        let search = FirstLeadSearch { request, selection, ..*self };
+        let (mut marked, note) = Box::pin(search.find_first_lead(&suspect)).await?;
+        if let Some(MarkedService { mark, incident }) = &mut marked {
+            mark.tenant = Some(tenant.to_owned());
+            incident.iter_mut().for_each(|finding| tenant.clone_into(&mut finding.tenant));
+        }
+        Ok((marked, note))
+    }
+
+    /// Returns the mark of a suspect, if it deserves one, and a note if a query failed.
+    async fn find_first_lead(
+        &self,
+        suspect: &Suspect,
+    ) -> Result<(Option<MarkedService>, Option<QueryResultCaveat>), StatusError> {
+        let selector = self.selection.selector.clone().with_equal(label_name::SERVICE_NAME, &suspect.service);
+        let selection = Selection { selector, ..self.selection.clone() };
+        let kinds = Box::pin(self.api.list_overview_sources(self.request, &selection)).await?.kinds;
+        let is_suspect = |kind: &KindProfiles<'_>| {
+            suspect.probes.iter().any(|probe| self.probes[*probe].kind.name == kind.kind.name)
+        };
+        let until_ms = selection.range.end().0;
+        let records = &Records::default();
+        let look = Look { kinds: &kinds, records, until_ms, lasting: RECENT, listening_since_ms: None };
+        let mut found = Box::pin(look.detect(&is_suspect)).await?;
+        if found.verdicts.is_empty() {
+            return Ok((None, found.to_note()));
+        }
+        // The overview also goes on without findings that cannot be read, and says so.
+        let known = self.findings.read_service(&self.request.tenants, &suspect.service).await.unwrap_or_default();
+        // Another kind can explain a fault, or show its cause. The server's own gaps can explain restarts.
+        let has_restarts = found.verdicts.iter().any(|verdict| verdict.trouble_kind() == TroubleKind::Restarts);
+        let has_fault = found.verdicts.iter().any(|verdict| verdict.kind().is_fault());
+        if has_fault && !kinds.iter().all(is_suspect) || has_restarts && known.listening_since_ms.is_some() {
+            let look = Look { listening_since_ms: known.listening_since_ms, ..look };
+            found = Box::pin(look.detect(&|_| true)).await?;
+        }
+        let note = found.to_note();
+        Ok((Box::pin(mark_service(&suspect.service, &kinds, found.verdicts, &known)).await?, note))
+    }
+}
