@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Tests rolling upgrades. For each earlier release, it builds that release, upgrades a cluster one process at a time, rolls it back, and upgrades it
+"""Tests a rolling upgrade. It builds the previous release, upgrades a cluster one process at a time, rolls it back, and upgrades it
 again. Meanwhile tenants push, and every query result is checked against the pushes. Finally the tenants move to the newest format, and processes of
 the old release try to join.
 
 FLAMELAKE_BIN: the server binary.
-FLAMELAKE_PREVIOUS: an older binary to use instead of building the releases, which requires the git history."""
+FLAMELAKE_PREVIOUS: an older binary to use instead of building the release, which requires the git history."""
 import json
 import os
 import pathlib
@@ -21,8 +21,8 @@ import exercised
 from cluster.cluster import ROLES, Cluster
 from releases import build_release
 
-# The commits of 0.1.3, the last release with an older storage format, of 0.2.0, and of 0.7.0.
-RELEASES = ["42040e6f", "6f1a37d5", "d3c2ee25"]
+# The commit of 0.8.0.
+PREVIOUS_RELEASE = "b702b021"
 NEWEST_FORMAT = 3
 ORDER = ["store-gateway-0", "store-gateway-1", "compactor-0", "compactor-1", "ingester-0", "ingester-1", "ingester-2", "front-0", "front-1"]
 LATE = {"late-gateway": "store-gateway", "late-ingester": "ingester", "late-compactor": "compactor"}
@@ -39,9 +39,8 @@ class Ledger(threading.Thread):
     """Keeps pushing profiles, each with a unique function name, and checks a query after each push. Every second profile has the time of an earlier
     day."""
 
-    def __init__(self, cluster: Cluster, checks_web_ui: bool) -> None:
+    def __init__(self, cluster: Cluster) -> None:
         super().__init__(daemon=True)
-        self.checks_web_ui = checks_web_ui
         self.cluster, self.fronts, self.in_use = cluster, ["front-0", "front-1"], threading.Lock()
         self.pushed: dict[str, set[str]] = {tenant: set() for tenant in TENANTS}
         self.count, self.is_done = 0, False
@@ -71,9 +70,8 @@ class Ledger(threading.Thread):
         series = json.loads(self.ask(turn, tenant, service + "SelectSeries", json.dumps(query | {"step": 600}).encode()))["series"]
         totals = {int(graph["total"]), sum(point.get("value", 0) for one in series for point in one["points"])}
         assert set(graph["names"]) - {"total", "main"} == expected and totals == {len(expected) * SAMPLE}, f"{tenant}: {totals} for {len(expected)} profiles"
-        if self.checks_web_ui:
-            self.check_table(turn, tenant, now)
-            self.check_comparison(turn, tenant, now)
+        self.check_table(turn, tenant, now)
+        self.check_comparison(turn, tenant, now)
 
     def check_table(self, turn: int, tenant: str, now: int) -> None:
         query = {"query": "cpu{}", "from": now - 3 * DAY, "until": now + 60, "include": "functions", "limit": 4000, "stacks": "hide=^main$"}
@@ -122,8 +120,7 @@ def formats(cluster: Cluster) -> set[int]:
 
 def upgrade(old: str, new: str) -> None:
     with tempfile.TemporaryDirectory() as folder, Cluster(folder, ROLES, FLAGS, binary=old) as cluster:
-        version = subprocess.run([old, "--version"], capture_output=True, text=True, check=True).stdout.split()[1]
-        ledger = Ledger(cluster, checks_web_ui=not version.startswith(("0.1.", "0.2.")))
+        ledger = Ledger(cluster)
         ledger.start()
         ledger.go_on("answers of the last release")
         for names, binary in ((ORDER, new), (ORDER[::-1], old), (ORDER, new)):
@@ -145,9 +142,7 @@ def upgrade(old: str, new: str) -> None:
 def main() -> None:
     for step in ("etcd_server", "s3"):
         subprocess.run([exercised.ROOT / "scripts/lib/install-tools.sh", step], check=True)
-    previous = os.environ.get("FLAMELAKE_PREVIOUS")
-    for old in [previous] if previous else map(build_release, RELEASES):
-        upgrade(old, exercised.binary())
+    upgrade(os.environ.get("FLAMELAKE_PREVIOUS") or build_release(PREVIOUS_RELEASE), exercised.binary())
 
 
 if __name__ == "__main__":

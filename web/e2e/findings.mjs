@@ -140,7 +140,7 @@ async function storeIncidents(url, folder, now) {
   mkdirSync(states, { recursive: true });
   writeFileSync(
     join(states, `${'1'.padStart(20, '0')}.json`),
-    JSON.stringify({ format: 1, writer: '1', previous: '', incidents }),
+    JSON.stringify({ format: 1, writer: '1', previous: '', findings: incidents }),
     { flag: 'wx' },
   );
 }

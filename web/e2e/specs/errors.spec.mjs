@@ -8,22 +8,6 @@ import { startServer } from '../server.mjs';
 /** The request for a flame graph. */
 const GRAPH = /\/api\/v1\/readings\?.*include=tree/;
 
-test('an older server is told apart from an empty one', async ({ open }) => {
-  const page = await open(null);
-  await page.route(/\/api\/v1\/functions|include=function_series/, (route) =>
-    route.fulfill({ status: 404, contentType: 'text/plain', body: '404 page not found' }),
-  );
-  await page.goto(`/?${SHOP}&pane=trend`);
-  await page.getByText('This server does not support this view yet').first().waitFor();
-  await page.route('**/api/v1/compare', (route) =>
-    route.fulfill({ status: 404, contentType: 'text/plain', body: '404 page not found' }),
-  );
-  await page.goto(`/?${SHOP}&view=compare&pane=changes`);
-  await page.getByText('This server does not support this view yet').first().waitFor();
-  await page.goto('/?view=functions&find=json');
-  await page.getByText('This server does not support this view yet').first().waitFor();
-});
-
 /**
  * Opens the shop. `answer(handler)` then decides what becomes of requests for flame graphs, and `answer()` lets them pass again.
  *

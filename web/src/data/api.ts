@@ -102,13 +102,6 @@ async function bytesOf(response: Response, progress?: (bytes: number) => void): 
   return all;
 }
 
-/** Refuses the answer of a server that has ignored the filter of stacks. */
-export function checkFiltered<T extends { stacks?: string }>(answer: T, stacks = ''): T {
-  if ((answer.stacks ?? '') !== stacks)
-    throw new ApiError('unimplemented', 'The server runs an earlier release, which cannot filter stacks.');
-  return answer;
-}
-
 export async function rpc<T>(method: string, body: unknown, call: Call): Promise<T> {
   return json<T>(await send(method, body, call), call);
 }
@@ -424,7 +417,7 @@ async function getFile(
   call: Call,
 ) {
   const request = { id, profileType: type || undefined, stacks, ...options };
-  return checkFiltered(await rpc<wire.AdhocprofilesV1AdHocProfilesGetResponse>(`${ADHOC}/Get`, request, call), stacks);
+  return rpc<wire.AdhocprofilesV1AdHocProfilesGetResponse>(`${ADHOC}/Get`, request, call);
 }
 
 export async function invertedFile(query: FileQuery, maxNodes: number, call: Call): Promise<FlameTree> {
@@ -468,13 +461,10 @@ export async function fileDiff(
   maxNodes: number,
   call: Call,
 ): Promise<Omit<AdHocGraph, keyof AdHocFile>> {
-  const answer = checkFiltered(
-    await rpc<wire.AdhocprofilesV1AdHocProfilesDiffResponse>(
-      `${ADHOC}/Diff`,
-      { leftId: left, rightId: right, profileType: type || undefined, stacks, maxNodes },
-      call,
-    ),
-    stacks,
+  const answer = await rpc<wire.AdhocprofilesV1AdHocProfilesDiffResponse>(
+    `${ADHOC}/Diff`,
+    { leftId: left, rightId: right, profileType: type || undefined, stacks, maxNodes },
+    call,
   );
   const types = answer.profileTypes ?? [];
   return { ...fromFlamebearer(answer.flamebearerProfile ?? '{}'), type: type || (types[0] ?? ''), types };
@@ -533,6 +523,3 @@ export async function longestRange(call: Call): Promise<number> {
   );
   return length || Number.POSITIVE_INFINITY;
 }
-
-/** Whether an error code means that the server lacks the route, as an older release does. */
-export const isUnsupported = (code: string): boolean => ['404', 'not_found', 'unimplemented'].includes(code);

@@ -55,8 +55,7 @@ type Shown =
 export interface Comparison
   extends Pick<WireComparison, Shown>, Record<'changed' | 'uncertain' | 'unjudged', FunctionChange[]> {
   asked: CompareOptions;
-  /** A server of an earlier release sends only the summary. */
-  headline?: string;
+  headline: string;
   release?: Pick<ReleaseJudgement, 'verdict' | 'function'> | null;
   /** The estimate of the change of work. Without it and `work_change`, the rows have costs as they were measured. */
   work?: WireComparison['work'];

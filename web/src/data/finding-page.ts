@@ -18,7 +18,7 @@ export interface NamedFinding {
   priceNote: string;
 }
 
-/** A querier of an earlier release ignores `id`, and lists all findings of the service. */
+/** The most that the server lists, because one finding can explain many incidents. */
 const LIMIT = '2000';
 
 async function readStored(id: string, service: string, call: Call): Promise<NamedFinding> {

@@ -67,7 +67,7 @@ export async function graphOf(query: Query, { maxNodes, ...narrowed }: Stacks, c
   };
 }
 
-/** Like `graphOf`, with the table of own code. The page works without it, as it must during an upgrade. */
+/** Like `graphOf`, with the table of own code. The page works without that table. */
 export async function graphWithOwnCode(query: Query, { maxNodes, ...narrowed }: Stacks, call: Call): Promise<Graph> {
   const asked = functionTable({ queries: [{ ...query, stacks: 'own' }], narrowed }, {}, call).catch(() => null);
   const [graph, own] = await Promise.all([graphOf(query, { maxNodes, ...narrowed }, call), asked]);

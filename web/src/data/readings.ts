@@ -1,6 +1,6 @@
 // The client of `/api/v1/readings`. The server computes every rate, average and sum, and the web UI displays them.
 
-import { checkFiltered, getOrPost, parametersOf, type Call, type Query } from './api';
+import { getOrPost, parametersOf, type Call, type Query } from './api';
 import type { FunctionValue, Part, Report } from './wire';
 
 export type {
@@ -75,5 +75,5 @@ export async function readings(query: Query, options: ReportOptions, call: Call)
     parametersOf({ ...query, type: query.kind ?? query.type }, options),
     call,
   );
-  return { ...NO_PARTS, ...checkFiltered(report, query.stacks) } as Report;
+  return { ...NO_PARTS, ...report } as Report;
 }

@@ -23,8 +23,7 @@ const ENDINGS = { recovered: '', pods_gone: ', pods gone', new_normal: ', accept
 /** Says when a finding has shown, and why it needs no attention. */
 export function timeText(finding: Finding, now: number): string {
   const { dismissal, resolved_ms: end, ending } = finding;
-  // A server of an earlier release does not send this field.
-  const since = `${finding.is_onset_known === false ? 'before ' : ''}${momentText(finding.since_ms, now)}`;
+  const since = `${finding.is_onset_known ? '' : 'before '}${momentText(finding.since_ms, now)}`;
   const period = periodText(since, end, now);
   if (finding.state === 'dismissed') return `${period}, ${dismissal ? dismissalText(dismissal, now) : 'dismissed'}`;
   return period + ENDINGS[ending ?? 'recovered'];

@@ -1,7 +1,7 @@
 // Which functions cost more or less for the same work, beyond the noise: the server's test, beside the diff.
 
 import { useDeferredValue, useMemo } from 'react';
-import { isUnsupported, type Query } from '../data/api';
+import type { Query } from '../data/api';
 import {
   compareFunctions,
   compareMarkdown,
@@ -80,8 +80,6 @@ export function Changes({ left, right, result: answer, open }: Props) {
         {capital(answer.error ?? '')}. The other panes compare shares.
       </Notice>
     );
-  if (isUnsupported(answer.code))
-    return <Notice title="This server does not support this view yet">The other panes compare shares instead.</Notice>;
   return (
     <div className={answer.stale ? 'change-pane stale' : 'change-pane'}>
       <Tools left={left} right={right} hasChanges={Boolean(found?.changed.length)} />

@@ -379,7 +379,7 @@ function Headline({ result, tree, tellsProblems }: HeadlineProps) {
     <div className={stale ? 'headline stale' : 'headline'}>
       <b role="status">
         {data.release && <span className={`badge ${data.release.verdict}`}>{VERDICTS[data.release.verdict]}</span>}
-        {linked(data.headline || data.summary)}
+        {linked(data.headline)}
       </b>
       <details>
         <summary>Details</summary>

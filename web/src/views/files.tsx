@@ -2,7 +2,7 @@
 
 import { useEffect, useMemo, type ReactNode } from 'react';
 import { allStacksOfFiles } from '../data/all-stacks';
-import { file, fileAsSent, fileDiff, files, isUnsupported, type AdHocFile, type Call } from '../data/api';
+import { file, fileAsSent, fileDiff, files, type AdHocFile, type Call } from '../data/api';
 import { fileName } from '../data/share';
 import { granularityOf, withGranularity } from '../data/stacks';
 import { usePage } from '../data/state';
@@ -137,12 +137,8 @@ export function Files({ theme, upload, barred }: Props) {
 
 function ListProblem({ list }: { list: QueryState<AdHocFile[]> }) {
   return (
-    <Notice
-      tone="error"
-      title={isUnsupported(list.code) ? 'This server does not support this view yet' : 'The files could not be listed'}
-      action={{ text: 'Try again', run: list.retry }}
-    >
-      {isUnsupported(list.code) ? 'Upload the profile into a service instead.' : list.error}
+    <Notice tone="error" title="The files could not be listed" action={{ text: 'Try again', run: list.retry }}>
+      {list.error}
     </Notice>
   );
 }

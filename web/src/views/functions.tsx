@@ -2,7 +2,7 @@
 // services that run it.
 
 import { useDeferredValue, useMemo } from 'react';
-import { functionIndex, isUnsupported, type Query } from '../data/api';
+import { functionIndex, type Query } from '../data/api';
 import { chosenKind, NO_KINDS, typeFields, type Kind } from '../data/kinds';
 import { readings, type PackageRow, type Reading } from '../data/readings';
 import { queryKey } from '../data/selection';
@@ -87,10 +87,6 @@ export function Functions({ range }: { range: Instants }) {
   const rank = wanted ? 'functions' : state.rank;
   const { costs, index, items, shownBy } = useRanking(query, { kind, rank, wanted });
   const report = costs.data?.report;
-  if (isUnsupported(index.code))
-    return (
-      <Notice title="This server does not support this view yet">Search within a service’s flame graph instead.</Notice>
-    );
   if (index.error)
     return (
       <Notice tone="error" title="The functions could not be found" action={{ text: 'Try again', run: index.retry }}>

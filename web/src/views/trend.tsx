@@ -1,7 +1,6 @@
 // Charts the costliest functions over time, as stacked areas or as lines. A click opens a function in the flame graph.
 
 import { useDeferredValue, useMemo, useState } from 'react';
-import { isUnsupported } from '../data/api';
 import { useBackdrop } from '../data/backdrop';
 import { stepsOf, unfinished } from '../data/lines';
 import { readings, type Amount, type Report } from '../data/readings';
@@ -67,12 +66,6 @@ export function Trend({ theme, open }: { theme: Theme; open: (name: string) => v
   const lit = useMemo(() => (over < 0 ? null : new Set([over])), [over]);
   // The upper edge of stacked areas is the total, so it can be compared with the total of a week earlier.
   const backdrop = useBackdrop(query, { step: report && report.step_ms / 1000, showsTotal: stacked });
-  if (isUnsupported(answer.code))
-    return (
-      <Notice title="This server does not support this view yet">
-        The flame graph and the table show the whole range.
-      </Notice>
-    );
   return (
     <GraphState query={answer}>
       <div className={answer.stale ? 'trend stale' : 'trend'}>

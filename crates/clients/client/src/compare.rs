@@ -1,6 +1,5 @@
 //! The client for `/api/v1/compare`, which reports whether code became more expensive.
 
-use anyhow::anyhow;
 use flamelake_comparison::compare::{Comparison, LanguageRuntimeActivity, ProfileComparisonOptions};
 use flamelake_model::stack_filter::{StackFilter, format_filter_term};
 use flamelake_readings::kind::group_equivalent_profile_types;
@@ -12,9 +11,6 @@ use serde_json::json;
 use crate::http::JSON_TYPE;
 use crate::query::QueryClient;
 use crate::{CallError, Client};
-
-/// The error message for a server that is too old to support the current comparison request.
-const TOO_OLD: &str = "the server runs an older release, which cannot compare costs for the same work or with a filter of stacks: upgrade it";
 
 /// A comparison, with the profile types that it covers.
 #[derive(Debug)]
@@ -97,12 +93,7 @@ impl Client {
         });
         let response =
             self.send(Method::POST, "api/v1/compare", &[("content-type", JSON_TYPE)], body.to_string().into()).await?;
-        match self.decode_json_response(response) {
-            Err(CallError::Refused { message, .. }) if message.contains("unknown field") => {
-                Err(anyhow!(TOO_OLD).into())
-            }
-            other => other,
-        }
+        self.decode_json_response(response)
     }
 }
 

@@ -135,7 +135,7 @@ impl Client {
         if !has_json_content_type(&response) && lacks_route(response.status().as_u16(), content_type(&response)) {
             let server = mask_url_credentials(self.base_url());
             let message = format!(
-                "{server} does not serve findings (automatically detected performance problems). Check that the URL points to the public port of a querier, or upgrade the server"
+                "{server} does not serve findings (automatically detected performance problems). Check that the URL points to the public port of a querier"
             );
             return Err(CallError::Refused { code: "unimplemented".to_owned(), message });
         }

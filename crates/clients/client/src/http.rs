@@ -198,7 +198,8 @@ impl Client {
     ) -> anyhow::Result<Response<Bytes>> {
         let headers = headers.iter().copied().chain(self.tenant.as_deref().map(|tenant| ("x-scope-orgid", tenant)));
         let headers = headers.chain(self.pattern.as_deref().map(|pattern| ("x-flamelake-tenant-pattern", pattern)));
-        let headers = headers.chain([flamelake_wire::old_commands::KNOWS_INCIDENTS]);
+        // Remove in 0.10.0: without this header, a server of 0.8.0 hides incidents from our commands.
+        let headers = headers.chain([("x-flamelake-knows", "incidents")]);
         let response = match &self.transport {
             Transport::Network(http) => {
                 let request = http.first().request(method, format!("{}/{path}", self.base)).body(body);

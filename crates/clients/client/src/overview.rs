@@ -62,9 +62,7 @@ impl Client {
         let response = self.send(Method::GET, &format!("api/v1/{route}?{query}"), &[], Bytes::new()).await?;
         if !has_json_content_type(&response) && lacks_route(response.status().as_u16(), content_type(&response)) {
             let server = mask_url_credentials(self.base_url());
-            let message = format!(
-                "{server} does not serve {route}: upgrade it, or check that it is the public port of a querier"
-            );
+            let message = format!("{server} does not serve {route}: check that it is the public port of a querier");
             return Err(CallError::Refused { code: "unimplemented".to_owned(), message });
         }
         self.decode_json_response(response)

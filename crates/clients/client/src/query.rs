@@ -10,7 +10,7 @@ use anyhow::Context as _;
 use bytes::Bytes;
 use flamelake_api::querier::v1::{
     ProfileFormat, ProfileTypesRequest, ProfileTypesResponse, SelectMergeProfileRequest, SelectMergeStacktracesRequest,
-    SelectMergeStacktracesResponse, SelectSeriesRequest, SelectSeriesResponse, SeriesRequest, SeriesResponse,
+    SelectMergeStacktracesResponse, SeriesRequest, SeriesResponse,
 };
 use flamelake_api::types::v1::{
     LabelNamesRequest, LabelNamesResponse, LabelValuesRequest, LabelValuesResponse, Labels, StackTraceSelector,
@@ -316,27 +316,6 @@ impl QueryClient {
             all.extend(sets.into_iter().map(|set| (set.encode_to_vec(), set)));
         }
         Ok(all.into_values().collect())
-    }
-
-    /// Returns the average value of a profile type over the time range. It is meant for types that measure a current level, such as memory
-    /// in use. It uses Pyroscope's `SelectSeries`, as a fallback for servers without `/api/v1/readings`.
-    #[boxed]
-    pub async fn fetch_average_profile_total(&self, profile_type: &str) -> anyhow::Result<f64> {
-        let [start, end] = self.range;
-        // Request a single data point at the end of the range, with `step` set to the length of the range. A point covers the `step`
-        // seconds before it, both ends included, so this point covers exactly the range.
-        let request = SelectSeriesRequest {
-            profile_type_id: profile_type.to_owned(),
-            label_selector: self.selector.clone(),
-            start: end,
-            end,
-            step: (end - start).max(1) as f64 / 1000.0,
-            aggregation: Some(TimeSeriesAggregationType::Average as i32),
-            ..SelectSeriesRequest::default()
-        };
-        let answer: SelectSeriesResponse =
-            self.client.call_connect_method(&format!("{QUERIER_SERVICE}/SelectSeries"), &request).await?;
-        Ok(answer.series.iter().flat_map(|series| &series.points).map(|point| point.value).sum())
     }
 
     /// Finds functions by name, with the services that run them.

@@ -1,7 +1,6 @@
 //! The client for `/api/v1/readings`, which returns cost reports such as the cost per function. Also has helpers that select rows of the
 //! call trees in those reports.
 
-use anyhow::anyhow;
 use flamelake_config::mask_url_credentials;
 use flamelake_model::function_series::SelfOrTotal;
 use flamelake_readings::report::{AggregatedProfileReport, CallerOrCalleeRow};
@@ -16,7 +15,7 @@ use crate::{CallError, Client};
 /// Maximum number of rows that the server returns for a table.
 pub const TABLE_ROWS_MAX: usize = 100_000;
 /// The error message for a server that lacks the route.
-const NO_READINGS: &str = "the server has no route /api/v1/readings, which computes rates, averages and tables: upgrade it, or check \
+const NO_READINGS: &str = "the server has no route /api/v1/readings, which computes rates, averages and tables: check \
     that this is the public port of a Flamelake server";
 
 /// The parameters of a request to `/api/v1/readings`. Unset parameters get the server's defaults.
@@ -101,12 +100,7 @@ impl Client {
             let message = format!("{}: {NO_READINGS}", mask_url_credentials(self.base_url()));
             return Err(CallError::Refused { code: "unimplemented".to_owned(), message });
         }
-        let report: AggregatedProfileReport = self.decode_json_response(response)?;
-        // Older servers silently ignore the stack filter. Newer ones repeat it in the report, so fail if it is missing there.
-        if report.stacks != request.stacks {
-            return Err(anyhow!("the server runs an earlier release, which cannot filter stacks: upgrade it").into());
-        }
-        Ok(report)
+        self.decode_json_response(response)
     }
 }
 

@@ -11,7 +11,7 @@ const DISCARDED_PATH: &str = "/api/v1/discarded";
 /// Maximum number of refusals that a message names.
 const NAMED_MAX: usize = 3;
 
-/// The pushes that the server rejected in the last hour, newest first. Older servers report none.
+/// The pushes that the server rejected in the last hour, newest first.
 #[derive(Clone, Debug)]
 pub struct RefusedPushes(Vec<RefusedProfileTally>);
 

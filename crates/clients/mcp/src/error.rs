@@ -52,7 +52,7 @@ mod tests {
         assert!(
             ToolError::from(client.fetch_profile_report(&ProfileReportRequest::default()).await.unwrap_err())
                 .0
-                .contains("upgrade it")
+                .contains("no route /api/v1/readings")
         );
         assert!(
             ToolError::from(client.fetch_series_labels("{}", &[], [0, 1]).await.unwrap_err())

@@ -5,7 +5,6 @@ mod flamegraph;
 mod heatmap;
 mod function_series;
 mod table;
-mod table_of_0_5;
 mod function_index;
 mod coverage;
 mod treetop;
@@ -17,7 +16,6 @@ use flamelake_model::{Labels, ProfileType, StatusError};
 
 pub use answer::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
 pub use query::parse_tenant_id;
-pub use table_of_0_5::TableEncoding;
 
 use crate::types::v1;
 

@@ -18,8 +18,7 @@ mod flame_graph_responses;
 mod profile_json;
 
 pub use convert::{
-    QueryAnswerChunkAssembler, TableEncoding, encode_answer_as_chunks, labels_from_pairs, labels_to_protobuf_pairs,
-    parse_tenant_id,
+    QueryAnswerChunkAssembler, encode_answer_as_chunks, labels_from_pairs, labels_to_protobuf_pairs, parse_tenant_id,
 };
 pub use flame_graph_responses::{FastEncodingDiffResponse, FastEncodingStacktracesResponse};
 pub use generated::{

@@ -9,7 +9,7 @@ use crate::error::DiscardReason::{InflightBytes, RateLimited, StoredBytesLimit, 
 use crate::refusals::find_outcome;
 use crate::reports::Inquiry;
 
-/// Asks all distributors. One that does not answer, or runs an older release, adds nothing.
+/// Asks all distributors. One that does not answer adds nothing.
 pub async fn read_arrivals(members: &(dyn ClusterBroadcaster + 'static), tenant: &TenantId) -> Arrivals {
     let request = (Inquiry::Arrivals, [tenant.as_str()]);
     let answers = members.broadcast::<Vec<Arrivals>>(ClusterBroadcastTopic::Pushes, &request).await;

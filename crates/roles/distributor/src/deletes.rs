@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use flamelake_api::roles::inquiry::{ClusterBroadcastTopic, ClusterBroadcaster, MemberResponse};
 use flamelake_api::roles::{DeletedProfiles, ProfileRemovalListener};
 use flamelake_model::selector::Selector;
-use flamelake_model::{ErrorCode, StatusError, TenantId, label_name};
+use flamelake_model::{StatusError, TenantId, label_name};
 
 use crate::Distributor;
 use crate::reports::Inquiry;
@@ -19,8 +19,7 @@ impl ProfileRemovalListener for PushStatisticsEraser {
     async fn erase(&self, tenant: &TenantId, deleted: &DeletedProfiles) -> Result<(), StatusError> {
         let request = (Inquiry::Erase { selector: deleted.selector.to_string() }, [tenant.as_str()]);
         for MemberResponse { member, result } in self.0.broadcast::<()>(ClusterBroadcastTopic::Pushes, &request).await {
-            // A member of an earlier release must not hold up the delete. It loses its reports when it is upgraded.
-            if let Some(error) = result.err().filter(|error| error.code != ErrorCode::Unimplemented) {
+            if let Err(error) = result {
                 return Err(StatusError::new(error.code, format!("distributor {member}: {}", error.message)));
             }
         }

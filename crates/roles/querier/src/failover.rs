@@ -152,7 +152,7 @@ impl FailoverDeadline {
     ) -> Option<Result<PartialAnswer, StatusError>> {
         for stand_in in self.ring.stand_ins(&member.name) {
             match stand_in.api.query_for(&member.name, request.clone()).await {
-                // The other ingester is unreachable too, runs a release without this method, or has no memory to load the log.
+                // The other ingester is unreachable too, cannot read that log, or has no memory to load the log.
                 Err(error) if cannot_stand_in(error.code) => {
                     debug!(member = member.name, stand_in = stand_in.name, %error, "a stand-in could not answer from the log of an unreachable ingester");
                 }

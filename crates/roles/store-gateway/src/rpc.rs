@@ -11,7 +11,7 @@ use flamelake_api::flamelake::storegateway::v1::store_gateway_service_server::{
     StoreGatewayService, StoreGatewayServiceServer,
 };
 use flamelake_api::roles::{StoreGatewayApi, StoreGatewayQuery};
-use flamelake_api::{QueryAnswerChunkAssembler, TableEncoding, encode_answer_as_chunks};
+use flamelake_api::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
 use flamelake_model::StatusError;
 use flamelake_model::query::PartialAnswer;
 use flamelake_rpc::code::to_grpc_status;
@@ -45,11 +45,10 @@ impl StoreGatewayService for StoreGatewayRpc {
 
     async fn query(&self, request: Request<v1::QueryRequest>) -> Result<Response<Self::QueryStream>, Status> {
         let peer::PeerRequest { message: request, timeout } = peer::unpack_peer_request(request)?;
-        let table_encoding = TableEncoding::accepted_by(request.query.as_ref());
         let request = StoreGatewayQuery::try_from(request).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.gateway.query(request)).await?;
         let chunks = large_answers::offload_to_thread_if_large(answer.result.memory_bytes(), move || {
-            encode_answer_as_chunks(answer, table_encoding)
+            encode_answer_as_chunks(answer)
         })
         .await;
         Ok(Response::new(Box::pin(stream::iter(chunks.map_err(|error| to_grpc_status(&error))?.map(Ok)))))

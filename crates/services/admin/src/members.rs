@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 use flamelake_api::roles::inquiry::{
-    ClusterBroadcastHandler, ClusterBroadcastTopic, MemberResponse, decode_cluster_message_from_json,
-    encode_cluster_message_as_json,
+    ClusterBroadcastHandler, ClusterBroadcastTopic, decode_cluster_message_from_json, encode_cluster_message_as_json,
 };
 use flamelake_config::LimitsSource as _;
-use flamelake_model::{ErrorCode, StatusError, TenantId};
+use flamelake_model::{StatusError, TenantId};
 use flamelake_telemetry::BuildInfo;
 use flamelake_wire::admin::{AccessDenialTally, TenantState};
 use flamelake_wire::cluster::{ClusterMemberHealth, RingReport};
@@ -60,14 +59,8 @@ impl ClusterBroadcastHandler for AdminService {
                 let problem = directory.state.read().check().err().map(|error| error.message).unwrap_or_default();
                 let version = BuildInfo::current().to_string();
                 let runbook = DIRECTORY_RUNBOOK.to_owned();
-                encode_cluster_message_as_json(&ClusterMemberHealth {
-                    version,
-                    directory_version: directory.version(),
-                    problem,
-                    runbook,
-                    knows_lives: true,
-                    knows_patterns: true,
-                })
+                let health = ClusterMemberHealth { version, directory_version: directory.version(), problem, runbook };
+                encode_cluster_message_as_json(&HealthAnswer { health, knows_lives: true, knows_patterns: true })
             }
             MemberRequest::UnflushedTenants => {
                 let tenants = (self.deps.list_unflushed_tenants)();
@@ -78,6 +71,15 @@ impl ClusterBroadcastHandler for AdminService {
             }
         })
     }
+}
+
+/// Remove in 0.10.0: a member of 0.8.0 refuses patterns and the reuse of a tenant's name unless all members send these flags.
+#[derive(Serialize)]
+struct HealthAnswer {
+    #[serde(flatten)]
+    health: ClusterMemberHealth,
+    knows_lives: bool,
+    knows_patterns: bool,
 }
 
 const DIRECTORY_RUNBOOK: &str = "storage.md#flamelakedirectoryunreadable";
@@ -148,49 +150,7 @@ impl AdminService {
         action: &str,
         decide: &(dyn Fn(&State) -> Result<Records, StatusError> + Sync),
     ) -> Result<(), StatusError> {
-        // Refuse the change while a member runs a release without the admin API. That member would apply the default retention, and accept
-        // requests of suspended tenants.
-        let answers = self
-            .deps
-            .members
-            .broadcast::<ClusterMemberHealth>(ClusterBroadcastTopic::Admin, &MemberRequest::Health)
-            .await;
-        if let Some(MemberResponse { member, .. }) = answers
-            .iter()
-            .find(|answer| answer.result.as_ref().is_err_and(|error| error.code == ErrorCode::Unimplemented))
-        {
-            let why = format!(
-                "the member {member} runs an earlier release, which would ignore this change: finish the upgrade"
-            );
-            return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
-        }
-        let outdated = answers.iter().find(|answer| answer.result.as_ref().is_ok_and(|health| !health.knows_lives));
-        let without_patterns =
-            answers.iter().find(|answer| answer.result.as_ref().is_ok_and(|health| !health.knows_patterns));
-        let decide_for_all = |state: &State| {
-            let records = decide(state)?;
-            if let Some(MemberResponse { member, .. }) =
-                without_patterns.filter(|_| records.adds_pattern_or_split(&state.records))
-            {
-                let why = format!(
-                    "the member {member} runs an earlier release, which supports neither patterns nor tenant_from_label: finish the upgrade"
-                );
-                return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
-            }
-            let known = &state.records.tenants;
-            let begins_life =
-                records.tenants.iter().any(|(name, new)| known.get(name).is_some_and(|old| old.life < new.life));
-            match outdated.filter(|_| begins_life) {
-                Some(MemberResponse { member, .. }) => Err(StatusError::new(
-                    ErrorCode::FailedPrecondition,
-                    format!(
-                        "the member {member} runs an earlier release, which would mix this tenant with the removed tenant of the same name: finish the upgrade"
-                    ),
-                )),
-                None => Ok(records),
-            }
-        };
-        self.deps.directory.change(by, action, &decide_for_all).await?;
+        self.deps.directory.change(by, action, decide).await?;
         self.query_members::<()>(MemberRequest::CatchUp(self.deps.directory.version())).await;
         Ok(())
     }
@@ -251,9 +211,6 @@ impl AdminService {
                     ..own
                 },
                 Some(Ok(own)) => own,
-                Some(Err(error)) if error.code == ErrorCode::Unimplemented => {
-                    ClusterMemberHealth { version: "an earlier release".to_owned(), ..ClusterMemberHealth::default() }
-                }
                 Some(Err(error)) => unwell(error.message),
                 None => unwell("the member has stopped, or cannot reach etcd".to_owned()),
             });

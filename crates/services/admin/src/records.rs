@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_block::meta::Ulid;
-use flamelake_model::{NamePattern, TenantLife};
+use flamelake_model::TenantLife;
 use flamelake_wire::admin::{TenantRemovalStatus, TenantState};
 use serde::{Deserialize, Serialize};
 
@@ -101,15 +101,6 @@ impl Records {
     /// valid tenant name.
     pub(crate) fn receipt_key(tenant: &str, life: u64) -> String {
         format!("{tenant}@{life}")
-    }
-
-    /// Whether these records add a token with a pattern, or a tenant with `tenant_from_label`, to the `known` ones.
-    pub(crate) fn adds_pattern_or_split(&self, known: &Self) -> bool {
-        let has_pattern = |token: &TokenRecord| token.tenants.iter().any(|name| name.starts_with(NamePattern::SIGN));
-        let splits = |record: &TenantRecord| record.limits.contains_key("tenant_from_label");
-        let mut new_tokens = self.tokens.iter().filter(|(key, _)| !known.tokens.contains_key(*key));
-        new_tokens.any(|(_, token)| token.as_ref().is_some_and(has_pattern))
-            || self.tenants.iter().any(|(name, record)| splits(record) && !known.tenants.get(name).is_some_and(splits))
     }
 
     /// Returns the life number for the next tenant with this name. For example, it is 2 if the records `acme@0` and `acme@1` of erased

@@ -59,7 +59,7 @@ const NOW_MS: i64 = 1_800_000_000_000;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 const MINUTE: Duration = Duration::from_secs(60);
 const EVERYTHING: FindingFilter<'static> =
-    FindingFilter { state: None, kind: None, service: None, id: None, active: None, limit: 1000, has_incidents: true };
+    FindingFilter { state: None, kind: None, service: None, id: None, active: None, limit: 1000 };
 
 /// A querier without profiles, which counts its queries.
 #[derive(Default)]
@@ -139,7 +139,6 @@ impl CheckMinute for ScriptedFinder {
 #[derive(Default)]
 struct Queriers {
     members: Mutex<Vec<Weak<CheckProgress>>>,
-    has_older_release: AtomicBool,
 }
 
 #[async_trait]
@@ -153,9 +152,6 @@ impl ClusterBroadcaster for Queriers {
         let mut answers = Vec::new();
         for (number, member) in members.iter().enumerate().filter_map(|(number, it)| Some((number, it.upgrade()?))) {
             answers.push((number.to_string(), member.answer(&request).await));
-        }
-        if self.has_older_release.load(Ordering::Relaxed) {
-            answers.push(("old".to_owned(), Err(StatusError::unimplemented("no such topic"))));
         }
         answers
     }

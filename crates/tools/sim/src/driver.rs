@@ -27,7 +27,6 @@ use crate::mistake::{Mistake, RETENTION};
 use crate::plan::{Plan, TENANTS, draw};
 use crate::plant::PlantedBug;
 use crate::process::Process;
-use crate::release::Release;
 use crate::report::SimulationReport;
 use crate::step::{Delete, EtcdFault, ProcessKind, Step, StoreFaultRates};
 use crate::wiring::{ProcessContext, outcome_name};
@@ -386,9 +385,7 @@ impl Driver {
         let mut started = Process::new(name, &format!("{name}:{process}"), clock.clone());
         let (stop, stopped) = oneshot::channel();
         started.stop = Some(stop);
-        let release = Release::choose(&self.world);
         let context = ProcessContext {
-            release,
             world: Arc::clone(&self.world),
             process,
             name: name.to_owned(),
@@ -397,7 +394,7 @@ impl Driver {
             endpoints: started.endpoints.clone(),
         };
         let world = Arc::clone(&self.world);
-        self.world.trace("world", || format!("{name} starts as process {process}, {release:?}"));
+        self.world.trace("world", || format!("{name} starts as process {process}"));
         started.spawn(async move {
             let outcome = match kind {
                 ProcessKind::Ingester => context.ingester(stopped).await,

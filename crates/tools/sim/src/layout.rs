@@ -9,14 +9,13 @@ use flamelake_compactor::{CompactorConfig, CompactorIndexAndCount, TenantOwnersh
 use flamelake_model::TenantId;
 use flamelake_testkit::ProfileFrameBuilder;
 
-use crate::release::Release;
 use crate::world::{EPOCH_NS, World};
 
 /// The member name of the second compactor, which only some runs have.
 pub(crate) const SECOND_COMPACTOR: &str = "c1";
 
 /// Decides how a simulation run organises its blocks, based on the run's seed. Each setting depends on the remainder of the seed after
-/// division by a small number. Other random choices, such as the release, use other divisors, so that all combinations occur.
+/// division by a small number. Other random choices use other divisors, so that all combinations occur.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Layout(pub(crate) u64);
 
@@ -76,20 +75,15 @@ impl Layout {
     }
 }
 
-/// Returns a function that reports the newest catalog format that this process may write. For the old release, that is format 1. Otherwise,
-/// once the run allows format 2, it is the result of `members`: the newest format that all cluster members can read.
+/// Returns a function that reports the newest catalog format that this process may write. Once the run allows format 2, it is the
+/// result of `members`: the newest format that all cluster members can read.
 pub(crate) fn common_format(
     world: &Arc<World>,
-    release: Release,
     members: impl Fn() -> Option<u32> + Send + Sync + 'static,
 ) -> impl Fn() -> Option<u32> + Send + Sync + 'static {
     let world = Arc::clone(world);
     move || {
-        if release == Release::Current && Layout(world.seed()).allows_format_2(world.now()) {
-            members()
-        } else {
-            Some(1)
-        }
+        if Layout(world.seed()).allows_format_2(world.now()) { members() } else { Some(1) }
     }
 }
 

@@ -15,7 +15,6 @@ mod endpoints;
 mod process;
 mod clock;
 mod remote;
-mod release;
 mod layout;
 mod report;
 mod wiring;

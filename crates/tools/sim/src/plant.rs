@@ -39,7 +39,7 @@ pub enum PlantedBug {
     /// writing).
     OpenLogLags,
     /// Garbage collection deletes every block that the catalog does not list, as soon as the creation time in the block's id is older than
-    /// the grace period. Release 0.1.1 did this.
+    /// the grace period.
     SweepByAge,
     /// Expired blocks are removed without a grace period.
     RetentionWithoutGrace,
@@ -121,7 +121,7 @@ async fn sweep_by_age(
     clock: &SharedClock,
     tenant: &TenantId,
 ) -> Result<(), CatalogError> {
-    // Loading a lost catalog would repair it. Release 0.1.1 took it for an empty one.
+    // Loading a lost catalog would repair it. The planted sweeper takes it for an empty one.
     let is_lost = !catalog.has_commits(tenant).await?;
     let mut state = if is_lost { Arc::default() } else { catalog.load(tenant).await? };
     let stored = catalog.stored_blocks(tenant).await?;

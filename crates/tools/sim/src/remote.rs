@@ -170,12 +170,8 @@ impl IngesterAppendApi for RemoteIngester {
 
 #[async_trait]
 impl IngesterQueryApi for RemoteIngester {
-    async fn query(&self, mut request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let world = &self.remote.world;
-        // An older release ignores the field.
-        if world.is_old_version(&self.to) {
-            request.offered_blocks.clear();
-        }
         let answer = self.call("query", |ingester| async move { ingester.query(request).await }).await?;
         world.record_answered_blocks(answer.stats.answered_blocks.len());
         Ok(answer)
@@ -183,11 +179,6 @@ impl IngesterQueryApi for RemoteIngester {
 
     async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let world = &self.remote.world;
-        if world.is_old_version(&self.remote.name) || world.is_old_version(&self.to) {
-            return Err(StatusError::unimplemented(
-                "this query for an unreachable ingester's profiles was sent to another ingester, but the sender or receiver simulates an older release without that feature",
-            ));
-        }
         let name = missing.to_owned();
         let call = self.call("query for another", |ingester| async move { ingester.query_for(&name, request).await });
         let answer = call.await;

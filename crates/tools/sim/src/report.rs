@@ -41,8 +41,6 @@ pub struct SimulationReport {
 /// upgrades, splits, deletes and repairs.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CatalogCommitCounts {
-    /// Whether any commit had format 2.
-    pub has_format_2: bool,
     /// The number of commits that upgraded a catalog from format 1.
     pub upgrades: u64,
     /// The number of commits that split blocks into shards (blocks that each hold a part of the services).
@@ -65,7 +63,6 @@ impl CatalogCommitCounts {
             return;
         };
         self.rewrites += u64::from(stored.commit.reason == Some(RemovalReason::Deleted));
-        self.has_format_2 |= stored.format >= 2;
         self.upgrades += u64::from(stored.commit.is_empty());
         if let Some(first) = stored.commit.add.first().filter(|meta| meta.is_split) {
             self.splits += 1;

@@ -9,7 +9,7 @@ use flamelake_catalog::{CATALOG_FORMAT_MAX, CatalogConfig, CatalogStore};
 use flamelake_cluster::{Cluster, ClusterConfig, ClusterDeps, ProcessLifecycle};
 use flamelake_compactor::{Compactor, CompactorConfig, CompactorDeps};
 use flamelake_config::{ByteSize, Limits, LimitsSource};
-use flamelake_distributor::{DistributorCountFn, IngesterRouter, IngesterRouterDeps};
+use flamelake_distributor::{DistributorConfig, DistributorCountFn, IngesterRouter, IngesterRouterDeps};
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps};
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_model::{StatusError, TenantId};
@@ -30,7 +30,6 @@ use ulid::Ulid;
 use crate::endpoints::{Endpoints, FrontEnd, PeerApis, ShutdownMode};
 use crate::layout::{CompactorOwnership, Layout, common_format};
 use crate::mistake::ORPHAN_GRACE;
-use crate::release::Release;
 use crate::remote::SimRemote;
 use crate::world::etcd::SimEtcd;
 use crate::world::store::SimStore;
@@ -54,10 +53,18 @@ pub(crate) struct ProcessContext {
     pub(crate) address: String,
     pub(crate) clock: SharedClock,
     pub(crate) endpoints: Endpoints,
-    pub(crate) release: Release,
 }
 
 type Outcome = Result<&'static str, String>;
+
+/// The distributor spreads a tenant over more ingesters as its push rate rises. A third of the runs set a very low rate per ingester, so
+/// that the number of ingesters per tenant grows and shrinks during the run.
+fn distributor_config(world: &World) -> DistributorConfig {
+    let default = DistributorConfig::default();
+    let tenant_rate_per_shard =
+        if world.seed().is_multiple_of(3) { ByteSize(16) } else { default.tenant_rate_per_shard };
+    DistributorConfig { tenant_rate_per_shard, ..default }
+}
 
 fn text(error: impl std::fmt::Display) -> String {
     error.to_string()
@@ -93,8 +100,7 @@ impl ProcessContext {
             ..CatalogConfig::default()
         };
         let catalog = CatalogStore::new(bucket.clone(), Arc::clone(&self.clock), config, &registry);
-        let catalog =
-            Arc::new(catalog.with_automatic_format_upgrades(common_format(&self.world, self.release, members), drop));
+        let catalog = Arc::new(catalog.with_automatic_format_upgrades(common_format(&self.world, members), drop));
         Storage { bucket, catalog, registry }
     }
 
@@ -122,9 +128,9 @@ impl ProcessContext {
             address: self.address.clone(),
             zone: String::new(),
             log_url: roles.contains(&ClusterRole::Ingester).then(|| "bucket".to_owned()),
-            opens_marks: roles.contains(&ClusterRole::Ingester) && self.release == Release::Current,
-            storage_format: (self.release == Release::Current).then_some(CATALOG_FORMAT_MAX),
-            reads_format: (self.release == Release::Current).then_some(CATALOG_FORMAT_MAX),
+            opens_marks: roles.contains(&ClusterRole::Ingester),
+            storage_format: Some(CATALOG_FORMAT_MAX),
+            reads_format: Some(CATALOG_FORMAT_MAX),
             storage: None,
         };
         let remote = SimRemote {
@@ -192,7 +198,7 @@ impl ProcessContext {
             distributors: DistributorCountFn::single(),
             registry: registry.clone(),
         };
-        let write = IngesterRouter::new(&self.release.distributor_config(&self.world), routes);
+        let write = IngesterRouter::new(&distributor_config(&self.world), routes);
         let deps = StoreGatewayDeps {
             symboliser: None,
             memory: MemoryPressure::disabled(),
@@ -203,7 +209,7 @@ impl ProcessContext {
         };
         let gateway = StoreGateway::new(StoreGatewayConfig::default(), deps);
         let deps = QuerierDeps {
-            ingesters: self.release.query_targets(cluster.members()),
+            ingesters: cluster.members(),
             gateways: Arc::new(gateway),
             catalog,
             limits: Arc::new(WorldLimits(Arc::clone(&self.world))),
@@ -229,7 +235,7 @@ impl ProcessContext {
     /// Runs a compactor, which merges blocks and deletes unused files from the bucket.
     pub(crate) async fn compactor(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
         // The simulation assigns tenants to compactors in advance, so this compactor does not register in the ring (the list of cluster
-        // members). It only reads the ring, to find the ingesters and the release of each member.
+        // members). It only reads the ring, to find the ingesters and the storage format of each member.
         let cluster = self.cluster(&[ClusterRole::Compactor]).await?;
         let ring = cluster.ring_handle();
         let layout = Layout(self.world.seed());

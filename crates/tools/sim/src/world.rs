@@ -123,13 +123,6 @@ impl World {
         self.seed
     }
 
-    /// Returns true if the process `name` simulates an older release, in which an ingester cannot answer queries in place of an unreachable
-    /// one, nor answer for blocks.
-    pub(crate) fn is_old_version(&self, name: &str) -> bool {
-        let sum: u64 = name.bytes().map(u64::from).sum();
-        (self.seed / 2 + sum).is_multiple_of(6)
-    }
-
     /// Records that the ingester `who` has answered a query in place of the unreachable ingester `missing`.
     pub(crate) fn record_stand_in_answer(&self, who: &str, missing: &str) {
         self.trace(who, || format!("has answered for {missing}"));

@@ -119,7 +119,7 @@ pub struct Finding {
     pub place: Option<SourceFileLine>,
     /// The finding's one pair of figures with its scope, formatted for display, such as `CPU 0.580 → 1.60 cores per pod`. It can be empty.
     pub change: String,
-    /// Whose cost `change` and `amount` are. A server of release 0.7.0 does not send this field.
+    /// Whose cost `change` and `amount` are.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scope: Option<CostScope>,
     /// For an incident or for restarts, the measurement before and during the trouble.

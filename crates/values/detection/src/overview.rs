@@ -64,14 +64,6 @@ pub struct ServiceOverviewResponse {
 }
 
 impl ServiceOverviewResponse {
-    /// Leaves only the kinds of findings and leads that release 0.6.0 knows. The leads still report the incidents.
-    pub fn leave_out_incidents(&mut self) {
-        self.findings.retain(|finding| !finding.kind.is_incident());
-        for lead in self.leads.iter_mut().filter(|lead| lead.kind == LeadKind::Restarts) {
-            lead.kind = LeadKind::Silence;
-        }
-    }
-
     /// Fills in `notable_versions`. A release with an open regression is listed as that finding. One that passed is news only if it is
     /// the newest and began within the range, and any other if it ran within the range.
     pub fn choose_notable_versions(&mut self) {

@@ -47,7 +47,7 @@ fn split_text(bytes: &[u8]) -> Option<(String, &[u8])> {
     Some((String::from_utf8_lossy(&bytes[..end]).into_owned(), &bytes[end + 1..]))
 }
 
-/// Appends a supplementary file to an ELF file. ELF readers ignore trailing bytes, so servers of earlier releases accept the upload too.
+/// Appends a supplementary file to an ELF file. ELF readers ignore trailing bytes.
 pub fn append_dwz_supplement_file(file: &mut Vec<u8>, supplement: &[u8]) {
     file.extend_from_slice(supplement);
     file.extend_from_slice(&(supplement.len() as u64).to_le_bytes());

@@ -77,8 +77,7 @@ pub struct AggregatedProfileReport {
     /// The costliest source line of each function, keyed by the function's name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub places: BTreeMap<String, SourceFileLine>,
-    /// The stack filter of the request. Clients use it to verify that the filter was applied, because older servers
-    /// ignore the parameter.
+    /// The stack filter of the request.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub stacks: String,
     /// The flame graph.

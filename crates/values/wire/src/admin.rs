@@ -23,8 +23,7 @@ pub struct AdminQueryParameters {
     pub before: Option<u64>,
 }
 
-/// The parameters for creating or updating a tenant or token. Unknown parameters are ignored. Servers of release 0.2.0 also ignore the
-/// parameter `keep`.
+/// The parameters for creating or updating a tenant or token. Unknown parameters are ignored.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "PutParameters")]

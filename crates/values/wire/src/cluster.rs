@@ -63,13 +63,6 @@ pub struct ClusterMemberHealth {
     /// A description of the member's problem. Empty if the member is healthy.
     pub problem: String,
     pub runbook: String,
-    /// Whether the member can distinguish a tenant from a removed tenant of the same name. Members of release 0.2.0
-    /// cannot.
-    #[serde(default)]
-    pub knows_lives: bool,
-    /// Whether the member supports patterns of tenants and the limit `tenant_from_label`. Members up to release 0.5.0 do not.
-    #[serde(default)]
-    pub knows_patterns: bool,
 }
 
 /// The current status of a compactor.

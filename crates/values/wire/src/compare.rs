@@ -27,7 +27,6 @@ pub struct CompareRequest {
     #[serde(default)]
     pub all_functions: bool,
     /// The stack filter to apply to both the baseline and the candidate.
-    // Omitted if empty, because older servers without stack filters reject the field.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub stacks: String,
 }

@@ -17,7 +17,6 @@ pub mod alerts;
 pub mod admin;
 pub mod cluster;
 pub mod response;
-pub mod old_commands;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -58,8 +58,6 @@ impl GateArgs {
                 format_percent_change(work)
             )
         });
-        // Print the outcome of the check only if the response has the field `regressions`, on which the outcome is based. Older servers do
-        // not send that field.
-        Ok(found.regressions.as_ref().map(|_| outcome).into_iter().chain(hint).collect())
+        Ok(std::iter::once(outcome).chain(hint).collect())
     }
 }

@@ -300,10 +300,8 @@ impl List {
             let finished = finished_ms.map(show_time).unwrap_or_default();
             let bytes = object.size_bytes;
             let note = object.note;
-            // Older servers send neither `is_used` nor a note. With such a server, it is unknown whether the uploaded file is used to name
-            // stack frames.
-            let is_used = (object.is_used || !note.is_empty()).then_some(object.is_used);
-            let used = is_used.map_or("?", |is_used| if is_used { "yes" } else { "no" });
+            let is_used = object.is_used;
+            let used = if is_used { "yes" } else { "no" };
             let text = if note.is_empty() { name.clone() } else { format!("{name}: {note}") };
             let text = escape_line_breaks(&text);
             table.push_str(&format!("{id:<40}  {state:<9}  {bytes:>13}  {finished:<19}  {used:<4}  {text}\n"));

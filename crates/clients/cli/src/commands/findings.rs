@@ -112,10 +112,6 @@ impl Findings {
 
     async fn change_finding(&self, client: &Client, id: &str) -> anyhow::Result<FindingList> {
         let changed = client.set_finding_dismissed(id.trim(), self.to_terms()).await?;
-        ensure!(
-            self.duration.is_none() || changed.dismissal.is_some(),
-            "the finding is dismissed without an end, because the server is too old for --for: upgrade it, or use --restore"
-        );
         let request = FindingsRequest { service: changed.service.clone(), ..FindingsRequest::default() };
         // Dismissing or restoring a finding does not return the resource prices on which its cost estimate is based. Request the
         // service's list of findings to get them.

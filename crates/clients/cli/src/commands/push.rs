@@ -62,7 +62,7 @@ pub(crate) struct Push {
     /// What the files measure, for formats that do not state it: cpu (the default), wall, off_cpu, alloc_space, inuse_space,
     /// mutex_duration, … (docs/ingest.md). Block and mutex profiles of Go look the same: specify `block` or `mutex`, otherwise the
     /// file name decides.
-    #[arg(long, alias = "type")]
+    #[arg(long)]
     kind: Option<String>,
     /// Samples per second, for formats that count samples of time.
     #[arg(long, default_value_t = 100, value_name = "HERTZ")]

@@ -76,7 +76,7 @@ pub(crate) enum QueryCommand {
         #[arg(long)]
         step: Option<String>,
         /// Maximum number of groups. Default: 20 in a table, all in JSON and CSV.
-        #[arg(long, short = 'n', alias = "limit", value_parser = rows)]
+        #[arg(long, short = 'n', value_parser = rows)]
         rows: Option<usize>,
     },
     /// Show a merged flame graph as text.
@@ -97,7 +97,7 @@ pub(crate) enum QueryCommand {
         #[arg(long)]
         regex: bool,
         /// Maximum number of functions.
-        #[arg(long, short = 'n', alias = "limit", default_value_t = 100, value_parser = rows)]
+        #[arg(long, short = 'n', default_value_t = 100, value_parser = rows)]
         rows: usize,
     },
     /// Show the change of every function, significant or not. By default, the range is compared with the one just

@@ -21,9 +21,6 @@ pub(crate) struct Ring {
     /// Output format.
     #[arg(long, value_enum, ignore_case = true, default_value_t, value_name = "FORMAT")]
     output: CliOutputFormat,
-    /// Print the server's whole ring report as JSON.
-    #[arg(long, hide = true, conflicts_with = "output")]
-    json: bool,
     #[command(flatten)]
     target: Target,
 }
@@ -37,9 +34,6 @@ impl Ring {
             return print_to_stdout(&answer.map_err(suggest_admin_port)?);
         }
         let text = client.get_text("ring?format=json").await.map_err(suggest_admin_port)?;
-        if self.json {
-            return print_to_stdout(&(text + "\n"));
-        }
         let report: RingReport = serde_json::from_str(&text).context("cannot read the server's response")?;
         print_to_stdout(&rows(&report).text(self.output).unwrap_or_else(|| table(&report)))
     }

@@ -59,7 +59,7 @@ impl ToolCall for CallersAndCallees {
             depth: Some(depth + 1),
             ..profiles.request()
         };
-        // Request the costs per source line separately. Older servers reject that request, and the rest of the answer is useful without it.
+        // Request the costs per source line separately, because the rest of the answer is useful if that query fails.
         let of_lines = ProfileReportRequest { include: vec![ProfileReportSection::Lines], ..request.clone() };
         let (report, lines, locations) =
             futures::join!(context.report(&request), context.report(&of_lines), context.locations(&profiles));

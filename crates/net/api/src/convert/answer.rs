@@ -15,7 +15,6 @@ use flamelake_model::{ErrorCode, Label, Labels, ProfileId, StatusError, Timestam
 use prost::Message as _;
 
 use super::bytes16;
-use super::table_of_0_5::{self, TableEncoding};
 use super::whole_trees::{decode_trees, encode_trees};
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_result as kind;
@@ -25,11 +24,8 @@ const CHUNK_BYTES: usize = 1 << 20;
 
 /// Encodes the query result of one process as a sequence of chunks for streaming. The last chunk carries an end marker with the total size
 /// and the query's statistics.
-pub fn encode_answer_as_chunks(
-    answer: PartialAnswer,
-    table_encoding: TableEncoding,
-) -> impl Iterator<Item = v1::AnswerChunk> {
-    let mut rest = Bytes::from(encode_result(answer.result, table_encoding).encode_to_vec());
+pub fn encode_answer_as_chunks(answer: PartialAnswer) -> impl Iterator<Item = v1::AnswerChunk> {
+    let mut rest = Bytes::from(encode_result(answer.result).encode_to_vec());
     let end = v1::AnswerEnd { bytes: rest.len() as u64, stats: Some(answer.stats.into()) };
     let mut end = Some(end);
     std::iter::from_fn(move || {
@@ -99,7 +95,7 @@ fn incomplete_answer(what: &str) -> StatusError {
     StatusError::new(ErrorCode::Unavailable, format!("a partial answer was cut off: {what}"))
 }
 
-fn encode_result(result: PartialResult, table_encoding: TableEncoding) -> v1::PartialResult {
+fn encode_result(result: PartialResult) -> v1::PartialResult {
     let result = match result {
         PartialResult::Strings(strings) => {
             kind::Result::Strings(kind::Strings { strings: strings.into_iter().collect() })
@@ -112,10 +108,7 @@ fn encode_result(result: PartialResult, table_encoding: TableEncoding) -> v1::Pa
             SentSums::Trees(trees, known) => kind::Result::Trees(encode_trees(&trees, &known)),
             SentSums::Whole(tree) => kind::Result::Tree(tree.encode().into()),
         },
-        PartialResult::Table(table) => match table_encoding {
-            TableEncoding::ByService => kind::Result::Table(table.into()),
-            TableEncoding::OneColumn => kind::Result::PackedFunctionSums(table_of_0_5::encode_table(table).into()),
-        },
+        PartialResult::Table(table) => kind::Result::Table(table.into()),
         PartialResult::Pprof(pprof) => kind::Result::Pprof(pprof.into()),
         PartialResult::TimeSeries(series) => kind::Result::TimeSeries(kind::TimeSeriesList {
             series: series.into_iter().map(v1::TimeSeries::from).collect(),
@@ -157,10 +150,6 @@ fn decode_result(result: v1::PartialResult, asked: Kind) -> Result<PartialResult
             PartialResult::Sums(Box::new(decode_trees(trees, demand)?))
         }
         kind::Result::Table(table) => PartialResult::Table(table.try_into()?),
-        kind::Result::PackedFunctionSums(bytes) => {
-            let is_by_service = matches!(asked, Kind::Table(table) if table.is_by_service);
-            PartialResult::Table(table_of_0_5::decode_table(bytes.into(), is_by_service)?)
-        }
         kind::Result::Pprof(bytes) => PartialResult::Pprof(bytes.into()),
         kind::Result::TimeSeries(list) => PartialResult::TimeSeries(
             list.series.into_iter().map(PartialTimeSeries::try_from).collect::<Result<_, _>>()?,

@@ -22,14 +22,7 @@ impl From<&kind::FunctionSeries> for partial_query::FunctionSeries {
             FunctionSelector::Names(names) => Some(Functions::Names(Names { names: names.iter().cloned().collect() })),
             FunctionSelector::Regex(regex) => Some(Functions::Regex(regex.as_str().to_owned())),
         };
-        Self {
-            group_by: query.group_by.clone(),
-            step_ms: query.step_ms,
-            functions,
-            as_sums: false,
-            as_sums_by_service: false,
-            packs_sums: false,
-        }
+        Self { group_by: query.group_by.clone(), step_ms: query.step_ms, functions }
     }
 }
 
@@ -144,7 +137,7 @@ fn timestamps(columns: &v1::FunctionPoints) -> Result<Vec<TimestampMs>, StatusEr
     if fits { Ok(times) } else { Err(malformed_columns()) }
 }
 
-pub(super) fn malformed_columns() -> StatusError {
+fn malformed_columns() -> StatusError {
     StatusError::internal(
         "another Flamelake process sent a malformed query result: the timestamps and values of a function's time series are inconsistent. Check that all Flamelake processes run the same release; if they do, report this as a bug",
     )

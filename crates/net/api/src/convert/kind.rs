@@ -11,14 +11,11 @@ use flamelake_model::top_k::{Demand, Treetop};
 
 use super::coverage::{decode_sample_labels, encode_sample_labels};
 use super::function_series::function_match;
-use super::table_of_0_5;
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_query::{self as sent, Kind as Sent};
 
 /// Encodes all of a query but its stack filter.
 pub(super) fn encode_with_kind(query: &Query) -> v1::PartialQuery {
-    let mut filter = v1::SampleFilter::from(&query.filter);
-    let mut table = None;
     let kind = match &query.kind {
         Kind::LabelNames(_) => Sent::LabelNames(sent::LabelNames {}),
         Kind::LabelValues(kind) => Sent::LabelValues(sent::LabelValues { name: kind.name.clone() }),
@@ -46,10 +43,7 @@ pub(super) fn encode_with_kind(query: &Query) -> v1::PartialQuery {
             demand: (!demand.requests_all_nodes()).then(|| demand.into()),
             whole: demand.whole.as_ref().map(Into::into),
         }),
-        Kind::Table(kind) => {
-            table = Some(kind.into());
-            table_of_0_5::encode_query(kind, query, &mut filter)
-        }
+        Kind::Table(kind) => Sent::Table(kind.into()),
         Kind::FunctionSeries(kind) => Sent::FunctionSeries(kind.into()),
         Kind::Pprof(kind) => Sent::Pprof(sent::Pprof {
             go_pgo: kind.go_pgo.map(|GoPgoOptions { keep_locations, aggregate_callees }| sent::GoPgo {
@@ -59,7 +53,11 @@ pub(super) fn encode_with_kind(query: &Query) -> v1::PartialQuery {
             shown: kind.shown.as_deref().map(Into::into),
         }),
     };
-    v1::PartialQuery { selection: Some((&query.selection).into()), filter: Some(filter), kind: Some(kind), table }
+    v1::PartialQuery {
+        selection: Some((&query.selection).into()),
+        filter: Some((&query.filter).into()),
+        kind: Some(kind),
+    }
 }
 
 pub(super) fn decode_kind(sent: Sent) -> Result<Kind, StatusError> {
@@ -87,10 +85,8 @@ pub(super) fn decode_kind(sent: Sent) -> Result<Kind, StatusError> {
             let demand = demand.map(Demand::try_from).transpose()?.unwrap_or_default();
             kind::CallTree { demand: Demand { whole: whole.map(Into::into), ..demand } }.into()
         }
-        Sent::FunctionSeries(series) if table_of_0_5::asks_for_table(&series) => {
-            table_of_0_5::decode_query(series)?.into()
-        }
-        Sent::FunctionSeries(sent::FunctionSeries { group_by, step_ms, functions, .. }) => {
+        Sent::Table(table) => kind::Table::try_from(table)?.into(),
+        Sent::FunctionSeries(sent::FunctionSeries { group_by, step_ms, functions }) => {
             kind::FunctionSeries { functions: function_match(functions)?, group_by, step_ms: check_step(step_ms)? }
                 .into()
         }

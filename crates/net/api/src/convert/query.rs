@@ -9,8 +9,8 @@ use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_model::{ProfileId, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 
+use super::bytes16;
 use super::kind::{decode_kind, encode_with_kind};
-use super::{bytes16, table_of_0_5};
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_query as kind;
 use crate::flamelake::query::v1::partial_query::Kind;
@@ -38,7 +38,7 @@ fn encode_filtered(query: v1::PartialQuery, stacks: &StackFilter) -> v1::Partial
         corrections: stacks.corrections.iter().map(correction).collect(),
         labels: stacks.labels.clone(),
     };
-    v1::PartialQuery { selection, filter: None, kind: Some(Kind::Filtered(Box::new(filtered))), table: None }
+    v1::PartialQuery { selection, filter: None, kind: Some(Kind::Filtered(Box::new(filtered))) }
 }
 
 fn decode_filtered(filtered: kind::Filtered) -> Result<Query, StatusError> {
@@ -66,13 +66,11 @@ impl TryFrom<v1::PartialQuery> for Query {
         }
         let selection = query.selection.ok_or_else(|| missing("selection"))?.try_into()?;
         let filter = query.filter.unwrap_or_default().try_into()?;
-        let kind = match query.table {
-            Some(table) => query::kind::Table::try_from(table)?.into(),
-            None => decode_kind(query.kind.ok_or_else(|| missing("kind"))?)?,
-        };
+        let kind = decode_kind(query.kind.ok_or_else(|| missing("kind"))?)?;
         let mut query = Self { selection, filter, kind };
+        // Remove in 0.10.0: a querier of 0.8.0 repeats the range of a table in the filter.
         if matches!(query.kind, query::Kind::Table(_)) {
-            table_of_0_5::restore_range(&mut query);
+            query.filter.within = None;
         }
         Ok(query)
     }

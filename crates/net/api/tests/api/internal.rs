@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use flamelake_api::flamelake::{ingester, query};
 use flamelake_api::roles::{IngesterQuery, WalFlushWatermark};
-use flamelake_api::{QueryAnswerChunkAssembler, TableEncoding, encode_answer_as_chunks};
+use flamelake_api::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
 use flamelake_model::coverage::{Coverage, GroupTotals, ProcessCoverage, PushSummary};
 use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchResult};
 use flamelake_model::function_series::{
@@ -333,7 +333,7 @@ fn answers_survive_in_pieces() {
     for result in results() {
         let sent = answer(result);
         let mut assembler = QueryAnswerChunkAssembler::new(&table_query(false), 16 << 20);
-        for chunk in encode_answer_as_chunks(sent.clone(), TableEncoding::ByService) {
+        for chunk in encode_answer_as_chunks(sent.clone()) {
             assert!(chunk.encoded_len() < 2 << 20);
             assembler.add_chunk(chunk).unwrap();
         }
@@ -345,34 +345,6 @@ fn answers_survive_in_pieces() {
 fn a_treetop_survives() {
     let sent = query::v1::Treetop::from(&treetop());
     assert_eq!(Treetop::try_from(sent).unwrap(), treetop());
-}
-
-/// Encodes a query without a stack filter, and drops the field that release 0.5.0 neither sends nor reads.
-fn as_in_0_5(mut asked: Query) -> query::v1::PartialQuery {
-    asked.filter.stacks = None;
-    query::v1::PartialQuery { table: None, ..(&asked).into() }
-}
-
-#[test]
-fn a_table_is_sent_in_the_form_that_its_querier_reads() {
-    use query::v1::partial_result::Result as Sent;
-    let of_all_services = PartialResult::Table(PackedRows::from_iter([("1:ab", [1, 2])]).into());
-    for (is_by_service, table) in [(true, function_table()), (false, of_all_services)] {
-        let query = table_query(is_by_service);
-        let send = |asked: &query::v1::PartialQuery| {
-            let encoding = TableEncoding::accepted_by(Some(asked));
-            let chunk = encode_answer_as_chunks(answer(table.clone()), encoding).next().unwrap();
-            let sent = query::v1::PartialResult::decode(chunk.data.clone()).unwrap();
-            let mut assembler = QueryAnswerChunkAssembler::new(&query, 1 << 20);
-            assembler.add_chunk(chunk).unwrap();
-            assert_eq!(text(&assembler.finish().unwrap()), text(&answer(table.clone())));
-            sent.result.unwrap()
-        };
-        assert!(matches!(send(&(&query).into()), Sent::Table(_)));
-        let Sent::PackedFunctionSums(bytes) = send(&as_in_0_5(query.clone())) else { panic!("not the old form") };
-        let rows = PackedRows::try_from_bytes(bytes.into()).unwrap().unpack();
-        assert_eq!(rows.row(rows.len() - 1).0, if is_by_service { "4:shopgrün" } else { "1:ab" });
-    }
 }
 
 #[test]
@@ -391,9 +363,7 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
         let mut trees = SumSet::new(demand);
         let mut assembler = QueryAnswerChunkAssembler::new(assembled_for, 1 << 20);
         trees.add(source.clone());
-        let chunk = encode_answer_as_chunks(answer(PartialResult::Sums(Box::new(trees))), TableEncoding::ByService)
-            .next()
-            .unwrap();
+        let chunk = encode_answer_as_chunks(answer(PartialResult::Sums(Box::new(trees)))).next().unwrap();
         let bytes = chunk.data.len();
         assembler.add_chunk(chunk).unwrap();
         (bytes, assembler.finish().map(|answer| *Box::<SumSet>::try_from(answer.result).unwrap()))
@@ -408,19 +378,18 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
 }
 
 #[test]
-fn release_0_5_reads_a_query_for_a_table_as_the_same_query() {
-    for is_by_service in [false, true] {
-        let mut asked = table_query(is_by_service);
-        let mut sent = as_in_0_5(asked.clone());
-        asked.filter.stacks = None;
-        // That release sends a range of its own making, and means the one in the filter.
-        sent.selection.as_mut().unwrap().start_ms = 7;
-        assert_eq!(format!("{:?}", Query::try_from(sent.clone()).unwrap()), format!("{asked:?}"));
+fn a_query_for_a_table_from_release_0_8_is_read_as_the_same_query() {
+    // Remove in 0.10.0: that release sends a function series before the table, and repeats the range in the filter.
+    use query::v1::partial_query::{FunctionSeries, Kind as Sent};
+    let mut asked = table_query(true);
+    asked.filter.stacks = None;
+    let repeated = SampleFilter { within: Some(asked.selection.range), ..asked.filter.clone() };
+    let series = Sent::FunctionSeries(FunctionSeries { step_ms: 1, ..FunctionSeries::default() });
+    let mut bytes = query::v1::PartialQuery { kind: Some(series), ..Default::default() }.encode_to_vec();
+    bytes.extend(query::v1::PartialQuery::from(&asked.clone().with_filter(repeated)).encode_to_vec());
 
-        let Some(query::v1::partial_query::Kind::FunctionSeries(series)) = &mut sent.kind else { panic!("{sent:?}") };
-        series.packs_sums = false;
-        assert!(Query::try_from(sent).unwrap_err().message.contains("upgrade one minor release at a time"));
-    }
+    let received = Query::try_from(query::v1::PartialQuery::decode(bytes.as_slice()).unwrap()).unwrap();
+    assert_eq!(format!("{received:?}"), format!("{asked:?}"));
 }
 
 #[test]
@@ -429,14 +398,14 @@ fn a_querier_that_wants_all_nodes_and_no_sums_gets_a_plain_tree() {
     tree.add(["main", "work"], 3);
     let mut sums = SumSet::new(Demand::default());
     sums.add((&tree).into());
-    let chunk = encode_answer_as_chunks(answer(Box::new(sums).into()), TableEncoding::ByService).next().unwrap();
+    let chunk = encode_answer_as_chunks(answer(Box::new(sums).into())).next().unwrap();
     let sent = query::v1::PartialResult::decode(chunk.data).unwrap().result;
     assert!(matches!(sent, Some(query::v1::partial_result::Result::Tree(_))), "{sent:?}");
 }
 
 #[test]
 fn an_answer_counts_only_whole() {
-    let chunks: Vec<_> = encode_answer_as_chunks(answer(results().remove(3)), TableEncoding::ByService).collect();
+    let chunks: Vec<_> = encode_answer_as_chunks(answer(results().remove(3))).collect();
     assert_eq!(chunks.len(), 3);
     for missing in 0..3 {
         let mut assembler = QueryAnswerChunkAssembler::new(&table_query(false), 16 << 20);

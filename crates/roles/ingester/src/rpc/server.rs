@@ -7,7 +7,7 @@ use flamelake_api::flamelake::ingester::v1;
 use flamelake_api::flamelake::ingester::v1::ingester_service_server::{IngesterService, IngesterServiceServer};
 use flamelake_api::flamelake::query::v1::AnswerChunk;
 use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery};
-use flamelake_api::{TableEncoding, encode_answer_as_chunks, parse_tenant_id};
+use flamelake_api::{encode_answer_as_chunks, parse_tenant_id};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::code::to_grpc_status;
 use flamelake_rpc::{large_answers, peer};
@@ -58,11 +58,10 @@ impl IngesterService for IngesterRpcHandler {
 
     async fn query(&self, request: Request<v1::QueryRequest>) -> Result<Response<Self::QueryStream>, Status> {
         let peer::PeerRequest { message: request, timeout } = peer::unpack_peer_request(request)?;
-        let table_encoding = TableEncoding::accepted_by(request.query.as_ref());
         let request = IngesterQuery::try_from(request).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.ingester.query(request)).await?;
         let chunks = large_answers::offload_to_thread_if_large(answer.result.memory_bytes(), move || {
-            encode_answer_as_chunks(answer, table_encoding)
+            encode_answer_as_chunks(answer)
         })
         .await;
         Ok(Response::new(Box::pin(stream::iter(chunks.map_err(|error| to_grpc_status(&error))?.map(Ok)))))
@@ -74,11 +73,10 @@ impl IngesterService for IngesterRpcHandler {
         let peer::PeerRequest { message: v1::QueryForRequest { ingester, query }, timeout } =
             peer::unpack_peer_request(request)?;
         let request = query.unwrap_or_default();
-        let table_encoding = TableEncoding::accepted_by(request.query.as_ref());
         let request = IngesterQuery::try_from(request).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.ingester.query_for(&ingester, request)).await?;
         let chunks = large_answers::offload_to_thread_if_large(answer.result.memory_bytes(), move || {
-            encode_answer_as_chunks(answer, table_encoding)
+            encode_answer_as_chunks(answer)
         })
         .await;
         Ok(Response::new(Box::pin(stream::iter(chunks.map_err(|error| to_grpc_status(&error))?.map(Ok)))))

@@ -160,7 +160,7 @@ async fn one_answers_for_another() {
     check(ask(Behaviour::Refuse(1), true, &[Behaviour::Answer]).await, "a", 0);
     check(ask(Behaviour::Refuse(99), false, &[Behaviour::Answer]).await, "b for a", 0);
     check(ask(Behaviour::Hang, false, &[Behaviour::Answer]).await, "b for a", 1);
-    // If a stand-in runs an older version, is unreachable or lacks memory, the next one is tried.
+    // If a stand-in cannot read the log, is unreachable or lacks memory, the next one is tried.
     for code in [ErrorCode::Unimplemented, ErrorCode::Unavailable, ErrorCode::ResourceExhausted] {
         check(ask(Behaviour::Refuse(99), false, &[Behaviour::Fail(code), Behaviour::Answer]).await, "c for a", 0);
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flamelake_api::flamelake::query::v1;
 use flamelake_api::roles::{Budget, StoreGatewayApi as _, StoreGatewayQuery};
-use flamelake_api::{QueryAnswerChunkAssembler, TableEncoding, encode_answer_as_chunks};
+use flamelake_api::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
@@ -165,7 +165,7 @@ impl World {
             memory: QueryMemoryAccount::default(),
         };
         let mut assembler = QueryAnswerChunkAssembler::new(query, usize::MAX);
-        for chunk in encode_answer_as_chunks(self.gateway.query(request).await.unwrap(), TableEncoding::ByService) {
+        for chunk in encode_answer_as_chunks(self.gateway.query(request).await.unwrap()) {
             self.bytes_sent += chunk.data.len();
             assembler.add_chunk(chunk).unwrap();
         }

@@ -315,7 +315,7 @@ fn answers_are_about_what_was_asked() {
     let (_, said) = failure(&server, &["query", "go-pgo", "-o", file.to_str().unwrap()]);
     assert!(!said.contains("--type"), "the CPU profile is found without its type: {said}");
 
-    let (code, said) = failure(&server, &["admin", "delete", "create", "--selector", "{}"]);
+    let (code, said) = failure(&server, &["admin", "delete", "create", "--query", "{}"]);
     assert!(code == Some(1) && said.contains("--yes"), "{said}");
     assert!(server.run(&["query", "labels", "service_name"]).contains("shop"));
     server.stop();

@@ -199,18 +199,6 @@ async fn a_calm_tenant_is_written_once_and_an_idle_one_is_not_searched() {
 }
 
 #[tokio::test]
-async fn the_field_that_the_previous_release_reads_has_only_kinds_that_it_knows() {
-    let job = Job::start("", true).await;
-    job.world.store(&job.findings, &[found(FindingKind::Leak, "mail", "keep", NOW_MS)]).await;
-    job.run(1, &[("cart", "loop")]).await;
-    let stored = serde_json::to_value(job.findings.store.load(&job.world.tenant).await.unwrap().into_stored()).unwrap();
-    let list_kinds =
-        |field: &str| Vec::from_iter(stored[field].as_array().unwrap().iter().map(|it| &it["finding"]["kind"]));
-    assert_eq!(list_kinds("findings"), ["leak"]);
-    assert_eq!(list_kinds("incidents"), ["incident"]);
-}
-
-#[tokio::test]
 async fn a_round_of_ten_minutes_is_followed_by_a_pause_of_30_seconds() {
     let Job { world, findings, .. } = Job::start("", false).await;
     let World { clock, finder, tenant, .. } = world;

@@ -120,15 +120,3 @@ async fn what_a_dead_querier_has_stored_but_not_sent_is_sent_once() {
         assert_eq!(chat.count_lines(), [[1, 0]]);
     }
 }
-
-#[tokio::test]
-async fn the_owner_of_a_tenant_checks_all_services_while_a_querier_runs_an_older_release() {
-    let world = World::new();
-    let mut owner = world.start("", true);
-    owner.deps.owns_service = Arc::new(|_, service| service == "cart");
-    for has_older_release in [false, true, false] {
-        world.queriers.has_older_release.store(has_older_release, Ordering::Relaxed);
-        owner.check_for_incidents().await;
-        assert_eq!(["cart", "mail"].map(|it| owner.owns_service(&world.tenant, it)), [true, has_older_release]);
-    }
-}

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use axum::extract::{RawQuery, State};
-use axum::http::HeaderValue;
 use axum::response::Response;
 use axum::routing::get;
 use axum::{Json, Router};
@@ -11,7 +10,6 @@ use flamelake_detection::overview::{FirstLeadList, ServiceOverviewResponse};
 use flamelake_model::{HOUR_MS, PossiblyIncompleteAnswer, StatusError};
 use flamelake_readings::reading::QueryResultCaveat;
 use flamelake_rpc::{HttpError, TenancyMode};
-use flamelake_wire::old_commands::knows_incidents;
 use flamelake_wire::request_id::{RequestIds, TraceOrSpanId};
 use tower_http::compression::CompressionLayer;
 
@@ -69,10 +67,7 @@ async fn overview(
     let OverviewRoutes { routes, findings, .. } = &*state;
     let Scope { request, selector, range, .. } = Scope::new(routes, &head, &Params::new(query))?;
     let read = Box::pin(read_overview(&routes.api, &request, &selector, range, &**findings));
-    let mut overview = routes.api.run(&request, "overview", read).await?;
-    if !knows_incidents(|name| head.headers.get(name).map(HeaderValue::as_bytes)) {
-        overview.value.leave_out_incidents();
-    }
+    let overview = routes.api.run(&request, "overview", read).await?;
     json(overview.map(|overview| move || Ok(overview))).await
 }
 

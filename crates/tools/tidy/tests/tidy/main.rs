@@ -5,3 +5,4 @@ mod builds;
 mod circles;
 mod citations;
 mod files;
+mod removals;

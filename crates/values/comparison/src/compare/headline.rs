@@ -22,8 +22,7 @@ impl Comparison {
         let regression = self.release.as_ref().filter(|release| release.verdict == ReleaseVerdict::Fail);
         // Every wait ends in a primitive of the runtime. The suspect says who waited, and for what.
         let is_telling = |function: &str| self.value_unit != "seconds/s" || !is_primitive(function);
-        let is_proven =
-            self.tested > 0 && self.regressions.iter().flatten().next().is_some_and(|it| is_telling(&it.function));
+        let is_proven = self.tested > 0 && self.regressions.first().is_some_and(|it| is_telling(&it.function));
         let suspicion = self.suspicion.as_ref().filter(|_| !is_proven);
         regression
             .map(describe_regression)

@@ -6,7 +6,6 @@ use flamelake_readings::percent::{format_percent, format_percent_change};
 use super::result::{Comparison, CostGrowthUpperBound, SlowdownOrMoreTraffic};
 use crate::judge::growth::describe_doubt;
 use crate::judge::significance::TestResult;
-use crate::verdict::ReleaseVerdict;
 
 /// If a CI check cannot decide, its message suggests how many benchmark runs to record. If more than this many runs would be needed, it
 /// suggests allowing more growth or using a less noisy machine instead.
@@ -95,25 +94,13 @@ impl Comparison {
     /// Returns the first regression that adds more than `max_growth_fraction` of the baseline's total cost, if any. It checks the functions
     /// first. If the baseline and the candidate had the same load, it then checks the growth of the total cost too.
     pub(crate) fn find_cost_growth_above(&self, max_growth_fraction: f64) -> Option<ExcessiveCostGrowth<'_>> {
-        let functions: Vec<(&String, f64)> = match &self.regressions {
-            Some(regressions) => regressions.iter().map(|it| (&it.function, it.growth)).collect(),
-            None => self.list_growth_of_older_server(),
-        };
         let functions =
-            functions.into_iter().map(|(name, growth)| ExcessiveCostGrowth { function: Some(name), growth });
+            self.regressions.iter().map(|it| ExcessiveCostGrowth { function: Some(&it.function), growth: it.growth });
         // Under the same load, also check the total cost. A program can be too slow overall although no single function grew by more than
         // `max_growth_fraction`.
         let total = self.total_change.filter(|_| self.total_changed || self.same_load && self.tested == 0);
         let total = total.map(|growth| ExcessiveCostGrowth { function: None, growth });
         functions.chain(total).find(|failure| failure.growth > max_growth_fraction + ROUNDING)
-    }
-
-    fn list_growth_of_older_server(&self) -> Vec<(&String, f64)> {
-        let lead =
-            self.release.iter().filter(|it| it.verdict == ReleaseVerdict::Fail).map(|it| (&it.function, it.growth));
-        let untested = self.functions.iter().map(|it| (&it.function, it.same_work.change));
-        let rows = self.changed.iter().map(|it| (&it.function, it.same_work.change)).chain(untested);
-        lead.chain(rows.filter(|it| self.release.iter().all(|release| !release.explained.contains(it.0)))).collect()
     }
 
     /// Decides whether the candidate is slower than a CI check allows. `max_growth_fraction` is the allowed growth, as a fraction of the

@@ -284,8 +284,8 @@ pub struct Comparison {
     /// If requested, all functions, largest difference first, truncated to the limit.
     pub functions: Vec<FunctionCostShares>,
     /// The functions whose growth counts as a regression, and so can fail a CI check. The function that explains the most comes first. If
-    /// there were too few profiles for a test, their growth may be chance. Older servers do not send this list.
-    pub regressions: Option<Vec<RegressedFunction>>,
+    /// there were too few profiles for a test, their growth may be chance.
+    pub regressions: Vec<RegressedFunction>,
     /// The functions that cost more but do not count as regressions, each with the reason. They cannot fail a CI check.
     pub excused: Vec<DismissedRegression>,
     /// The kind of request whose cost grew most, if it is unclear whether its code became slower or there were more such requests.

@@ -110,7 +110,7 @@ impl<'a> Review<'a, '_> {
         {
             regressions[0].explanation = Some(stated_by_row.explanation);
         }
-        found.regressions = Some(regressions);
+        found.regressions = regressions;
         let explained = found.excused.iter().map(|excused| excused.function.clone()).collect();
         // If the change in traffic is unknown, a higher cost could mean either slower code or more requests. The release then gets no
         // verdict, not even a pass.

@@ -101,7 +101,7 @@ impl Comparison {
             function,
             explanation: Some(CostGrowthExplanation { place: Some(place), .. }),
             ..
-        }) = self.regressions.iter().flatten().next()
+        }) = self.regressions.first()
         {
             sentences.push(format!(
                 "For {}, see {}.",
@@ -225,7 +225,7 @@ impl Comparison {
     /// Returns the function that the summary blames for a proven or suspected regression, with the explanation of its growth. The caller
     /// adds the source line to that explanation.
     pub fn regression_culprit_mut(&mut self) -> Option<RegressionCulprit<'_>> {
-        let first_regression = self.regressions.iter_mut().flatten().next();
+        let first_regression = self.regressions.first_mut();
         match (&mut self.release, first_regression, &mut self.suspicion) {
             (Some(RegressionVerdict { verdict: ReleaseVerdict::Fail, function, explanation, .. }), ..)
             | (_, Some(RegressedFunction { function, explanation: Some(explanation), .. }), _)

@@ -246,7 +246,7 @@ fn what_has_too_few_profiles_is_not_judged() {
             baseline,
             candidate,
             confidence: 0.95,
-            regressions: Some(Vec::new()),
+            regressions: Vec::new(),
             ..Comparison::default()
         }
     );

@@ -55,7 +55,7 @@ pub(crate) struct Create {
     #[command(flatten)]
     which: SeriesArgs,
     /// Series to delete, `{}` for all: shop, pod=a or {service_name="my-app"}.
-    #[arg(long, short = 'q', alias = "selector", value_name = "SELECTOR", required_unless_present = "words")]
+    #[arg(long, short = 'q', value_name = "SELECTOR", required_unless_present = "words")]
     query: Option<String>,
     /// Delete only this profile type.
     #[arg(long = "type", short = 't', value_name = "TYPE")]
@@ -64,7 +64,7 @@ pub(crate) struct Create {
     #[arg(long, alias = "since", allow_hyphen_values = true)]
     from: Option<String>,
     /// End of the range. Default: the newest profile.
-    #[arg(long, alias = "to", allow_hyphen_values = true)]
+    #[arg(long, allow_hyphen_values = true)]
     until: Option<String>,
     /// Delete without asking. A script needs this flag to delete all services.
     #[arg(long, short = 'y')]
@@ -95,11 +95,9 @@ fn parse_status(text: &str) -> anyhow::Result<DeleteRequestStatus> {
     serde_json::from_str(text).context("cannot read the server's response")
 }
 
-/// Returns the server's explanation of which profiles a delete request could not remove, or `None` if it reports no such profiles. Servers
-/// of release 0.2.0 lack the field `remaining`, so the text `kept` in their final report is used instead.
+/// Returns the server's explanation of which profiles a delete request could not remove, or `None` if it reports no such profiles.
 fn kept_profiles(status: &DeleteRequestStatus) -> Option<&str> {
-    let sentence = || status.receipt.as_ref()?.kept.as_deref().filter(|kept| kept.contains("Hourly sums stay"));
-    status.remaining.as_ref().map(|remaining| remaining.reason.as_str()).or_else(sentence)
+    status.remaining.as_ref().map(|remaining| remaining.reason.as_str())
 }
 
 /// Describes the profiles that a delete could not remove, and suggests a command that deletes them.

@@ -177,8 +177,7 @@ impl Job {
         let divisor = if step.is_state { pushes.profiles } else { 1 };
         let profile = joint.finish(pushes.time_ms.saturating_mul(1_000_000), pushes.duration_ns, divisor);
         // Snapshot values, such as memory in use, must be averaged and not summed. The label `GAUGE_SAMPLE_TYPES_LABEL` marks them for the
-        // target server. Omit the label if the profile type already implies snapshots, because older servers would show it as an ordinary
-        // label.
+        // target server, unless the profile type already implies snapshots.
         let is_declared = step.is_state && !is_gauge_profile_type(&process.profile_type);
         let labels = process.push_labels().chain(is_declared.then_some((label_name::GAUGE_SAMPLE_TYPES_LABEL, "*")));
         Ok(PushRequest { series: vec![push::build_push_series(labels, profile.encode_to_vec(), Uuid::new_v4())] })

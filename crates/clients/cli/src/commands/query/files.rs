@@ -121,15 +121,8 @@ async fn fetch_average(queries: &QueryClient, profile_type: &str) -> anyhow::Res
         return Ok(None);
     }
     let request = ProfileReportRequest { profile_type: profile_type.to_owned(), ..queries.new_cost_report_request() };
-    let lacks_route = |error: &anyhow::Error| matches!(error.downcast_ref(), Some(CallError::Refused { code, .. }) if code == "unimplemented");
-    match queries.fetch_profile_report(&request).await {
-        Ok(report) => Ok((report.total.measure == AggregationMethod::Average).then_some(report.total.value)),
-        Err(error) if !lacks_route(&error) => Err(error),
-        Err(_) if is_gauge_profile_type(profile_type) => {
-            queries.fetch_average_profile_total(profile_type).await.map(Some)
-        }
-        Err(_) => Ok(None),
-    }
+    let total = queries.fetch_profile_report(&request).await?.total;
+    Ok((total.measure == AggregationMethod::Average).then_some(total.value))
 }
 
 /// Scales all sample values so that they add up to `average`. This corrects a merged profile of snapshots: ten snapshots of 1 GiB in use

@@ -168,7 +168,7 @@ impl SharedMinute<'_> {
         let limits = findings.deps.limits.for_tenant(tenant);
         let troubled = known.iter().filter(|(_, known)| known.has_incident());
         troubled.for_each(|(service, _)| _ = services.entry((*service).to_owned()).or_default());
-        services.retain(|service, _| is_watched(&limits, service) && findings.owns_service(tenant, service));
+        services.retain(|service, _| is_watched(&limits, service) && (findings.deps.owns_service)(tenant, service));
 
         let mut old = std::mem::take(&mut memory.services);
         let to_check = |(service, types): (String, BTreeSet<String>)| {

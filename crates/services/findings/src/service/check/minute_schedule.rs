@@ -264,7 +264,7 @@ impl FindingsService {
         if !must_commit && !has_new_gap(known, &own) {
             return Ok(());
         }
-        let check = self.join_with_colleagues(tenant, known, own).await;
+        let check = self.join_with_colleagues(tenant, known).await;
         if !must_commit && check.is_none() {
             return Ok(());
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flamelake_api::roles::inquiry::ClusterBroadcastTopic;
-use flamelake_model::{ErrorCode, MINUTE_MS, StatusError, TenantId};
+use flamelake_model::{MINUTE_MS, StatusError, TenantId};
 use flamelake_readings::reading::QueryResultCaveat;
 use parking_lot::Mutex;
 
@@ -26,19 +26,11 @@ pub(crate) struct Colleagues(Mutex<Heard>);
 struct Heard {
     /// The queriers that have answered.
     names: BTreeSet<String>,
-    /// Whether one runs a release in which the owner of a tenant checks all its services.
-    has_older_release: bool,
     /// Whether another querier was checking when this one started. If so, this start is not a gap of the server.
     has_joined: bool,
 }
 
 impl FindingsService {
-    /// Whether this querier checks a service for incidents.
-    pub(crate) fn owns_service(&self, tenant: &TenantId, service: &str) -> bool {
-        let has_older_release = self.colleagues.0.lock().has_older_release;
-        if has_older_release { (self.deps.owns)(tenant) } else { (self.deps.owns_service)(tenant, service) }
-    }
-
     /// Finds out whether this querier has joined others that are checking, and returns that.
     pub(super) async fn greet_colleagues(&self) -> bool {
         let answers = self.deps.members.broadcast::<QuerierNews>(ClusterBroadcastTopic::Checks, &Inquiry::News).await;
@@ -57,8 +49,6 @@ impl FindingsService {
         let answers = self.deps.members.broadcast::<QuerierNews>(ClusterBroadcastTopic::Checks, &Inquiry::News).await;
         let names = BTreeSet::from_iter(answers.iter().filter(|it| it.result.is_ok()).map(|it| it.member.clone()));
         let mut heard = self.colleagues.0.lock();
-        heard.has_older_release =
-            answers.iter().any(|it| it.result.as_ref().is_err_and(|error| error.code == ErrorCode::Unimplemented));
         // A querier that has gone may have stored incidents, and sent none of them.
         let has_lost_one = !heard.names.is_subset(&names);
         heard.names = names;
@@ -100,16 +90,12 @@ impl FindingsService {
         Ok(document)
     }
 
-    /// Returns the check of all the tenant's services, or `None` if the part of a querier is missing. `own` is that of this querier.
+    /// Returns the check of all the tenant's services, or `None` if the part of a querier is missing.
     pub(super) async fn join_with_colleagues(
         &self,
         tenant: &TenantId,
         known: &FindingsDocument,
-        own: IncidentCheck,
     ) -> Option<IncidentCheck> {
-        if self.colleagues.0.lock().has_older_release {
-            return (self.deps.owns)(tenant).then_some(own);
-        }
         join_checks(&self.ask_for_shares(tenant, known).await)
     }
 

@@ -34,10 +34,9 @@ pub(crate) struct FindingsDocument {
     /// For each service, the kinds of leaks that the last check had enough profiles to detect. The key is the hashed service name from
     /// [`service_key`].
     pub(crate) leak_coverage: BTreeMap<String, LeakDetectionSensitivity>,
+    /// Stored as a field of [`VersionedDocument`](super::stored_form::VersionedDocument).
+    #[serde(skip)]
     pub(crate) findings: Vec<StoredFinding>,
-    /// Empty in memory. In the bucket, the incidents are here and not in `findings`, because release 0.6.0 cannot read their kinds.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(super) incidents: Vec<StoredFinding>,
     /// The dismissals of whole services, by the service's name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) dismissals: BTreeMap<String, Dismissal>,
@@ -204,7 +203,7 @@ impl FindingsDocument {
         self.releases.truncate(RELEASES_MAX);
     }
 
-    pub(super) fn take_incidents(&mut self) -> Vec<StoredFinding> {
+    fn take_incidents(&mut self) -> Vec<StoredFinding> {
         self.findings.extract_if(.., |stored| stored.finding.kind.is_incident()).collect()
     }
 

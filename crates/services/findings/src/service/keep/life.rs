@@ -18,7 +18,7 @@ pub(crate) const FLAPPING_MS: i64 = 10 * MINUTE_MS;
 const MUCH_WORSE: f64 = 3.0;
 const EVENTS_MAX: usize = 50;
 const EARLIER_PERIODS_MAX: usize = 20;
-/// Stands for all receivers in the findings of 0.7.0, which had only one.
+/// The name under which a stored finding records that all receivers were told.
 pub(super) const EVERY_RECEIVER: &str = "*";
 
 /// A finding, with what only the server needs of it.
@@ -43,8 +43,6 @@ pub(crate) struct StoredFinding {
     pub(super) told: BTreeMap<String, Told>,
     /// The labels of its alert, other than those that every alert has. Alertmanager knows an alert by its labels, so they must stay.
     pub(crate) alerted: Option<BTreeMap<String, String>>,
-    /// Whether any receiver was told. Only 0.7.0 decides by this.
-    pub(super) is_told: bool,
 }
 
 /// What a receiver knows of a finding.
@@ -75,9 +73,7 @@ impl StoredFinding {
         }
         let is_return = resolved_ms.is_none() && self.finding.resolved_ms.is_some();
         let begins_anew = is_return && self.has_ended(now_ms);
-        // Release 0.7.0 stored neither harm nor a test of recovery, so the first harm that its findings get is not new.
-        let was_judged = self.clues.recovery.is_some() || !self.told.contains_key(EVERY_RECEIVER);
-        let gains_harm = self.finding.harm.is_none() && fault.finding.harm.is_some() && was_judged;
+        let gains_harm = self.finding.harm.is_none() && fault.finding.harm.is_some();
         self.take_figures(fault, begins_anew);
         if is_return {
             self.reopen(begins_anew, now_ms);
@@ -218,7 +214,6 @@ impl StoredFinding {
             return;
         }
         self.told.insert(receiver.to_owned(), told);
-        self.is_told = true;
         let kind = if told.is_open { FindingEventKind::Sent } else { FindingEventKind::EndSent };
         let event = self.record(kind, told.at_ms);
         event.detail = receiver.to_owned();

@@ -9,6 +9,7 @@ use flamelake_object_storage::{Bucket, DocumentUpdate, StorageError, VersionedTe
 use flamelake_runtime::clock::SharedClock;
 
 use super::document::FindingsDocument;
+use super::stored_form::VersionedDocument;
 
 /// The name of two folders in the bucket. Within each tenant's folder, it holds the stored versions of that tenant's findings.
 ///
@@ -19,7 +20,7 @@ const FOLDER: &str = "findings";
 /// The findings and releases of all tenants.
 #[derive(Clone, Debug)]
 pub struct FindingStore {
-    documents: VersionedTenantDocument<FindingsDocument>,
+    documents: VersionedTenantDocument<VersionedDocument>,
     clock: SharedClock,
 }
 
@@ -34,7 +35,7 @@ impl FindingStore {
         Ok(self.open(stored))
     }
 
-    fn open(&self, stored: FindingsDocument) -> FindingsDocument {
+    fn open(&self, stored: VersionedDocument) -> FindingsDocument {
         FindingsDocument::from_stored(stored, self.clock.unix_nanos() / 1_000_000)
     }
 
@@ -45,7 +46,7 @@ impl FindingStore {
         tenant: &TenantId,
         change: impl Fn(&mut FindingsDocument) -> Result<T, StatusError>,
     ) -> Result<(FindingsDocument, T), StatusError> {
-        let next = move |stored: FindingsDocument| {
+        let next = move |stored: VersionedDocument| {
             let before = self.open(stored);
             let mut after = before.clone();
             let result = change(&mut after);

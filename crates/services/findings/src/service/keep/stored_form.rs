@@ -1,36 +1,63 @@
-//! Converts between the document in memory and the one in the bucket, which earlier releases read and write too
-//! (docs/design/life.md#release-070).
+//! Converts between the document in memory and the one in the bucket, which any earlier release may have written
+//! (docs/design/life.md#documents-of-earlier-releases).
 
 use flamelake_detection::finding::{Dismissal, FindingEventKind, FindingKind, FindingState, TroubleKind};
 use flamelake_model::is_gauge_profile_type;
+use serde::{Deserialize, Serialize};
 
 use super::document::FindingsDocument;
 use super::life::{EVERY_RECEIVER, FLAPPING_MS, StoredFinding, Told};
 
+/// The document in the bucket, with the fields that only earlier releases have written.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct VersionedDocument {
+    #[serde(flatten)]
+    document: FindingsDocument,
+    findings: Vec<VersionedFinding>,
+    /// Releases 0.7.0 and 0.8.0 stored incidents apart from the other findings.
+    #[serde(skip_serializing)]
+    incidents: Vec<VersionedFinding>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct VersionedFinding {
+    #[serde(flatten)]
+    stored: StoredFinding,
+    /// Releases up to 0.7.0 had one receiver, and stored only whether it was told.
+    #[serde(default, skip_serializing)]
+    is_told: bool,
+}
+
 impl FindingsDocument {
-    pub(crate) fn from_stored(mut stored: Self, now_ms: i64) -> Self {
-        stored.findings.append(&mut stored.incidents);
-        let old =
-            Vec::from_iter((0..stored.findings.len()).filter(|at| stored.findings[*at].finding.events.is_empty()));
-        old.iter().for_each(|place| stored.findings[*place].adopt(now_ms));
-        for place in old {
-            if stored.findings[place].finding.kind.is_incident() {
-                stored.link(place, now_ms);
+    pub(super) fn from_stored(versioned: VersionedDocument, now_ms: i64) -> Self {
+        let VersionedDocument { mut document, findings, incidents } = versioned;
+        let mut unlinked = Vec::new();
+        for VersionedFinding { mut stored, is_told } in findings.into_iter().chain(incidents) {
+            if stored.finding.events.is_empty() {
+                stored.adopt(is_told, now_ms);
+                if stored.finding.kind.is_incident() {
+                    unlinked.push(document.findings.len());
+                }
             }
+            document.findings.push(stored);
         }
-        stored.settle(now_ms);
-        stored
+        for place in unlinked {
+            document.link(place, now_ms);
+        }
+        document.settle(now_ms);
+        document
     }
 
-    pub(crate) fn into_stored(mut self) -> Self {
-        self.incidents = self.take_incidents();
-        self
+    pub(super) fn into_stored(mut self) -> VersionedDocument {
+        let findings = self.findings.drain(..).map(|stored| VersionedFinding { stored, is_told: false }).collect();
+        VersionedDocument { document: self, findings, incidents: Vec::new() }
     }
 }
 
 impl StoredFinding {
     /// Gives a life to a finding that 0.7.0 or an earlier release has written.
-    fn adopt(&mut self, now_ms: i64) {
+    fn adopt(&mut self, is_told: bool, now_ms: i64) {
         let finding = &mut self.finding;
         finding.trouble = match (finding.kind, self.clues.mark.as_str()) {
             (FindingKind::Restarts, _) => TroubleKind::Restarts,
@@ -45,10 +72,10 @@ impl StoredFinding {
         if finding.state == FindingState::Dismissed {
             finding.dismissal = Some(Dismissal { since_ms: found_ms, ..Dismissal::default() });
         }
-        let flapping_ms = if finding.kind.is_incident() && self.is_told { FLAPPING_MS } else { 0 };
+        let flapping_ms = if finding.kind.is_incident() && is_told { FLAPPING_MS } else { 0 };
         self.ends_ms = finding.resolved_ms.map(|at_ms| at_ms + flapping_ms);
         self.known_amount = finding.amount;
-        if self.is_told {
+        if is_told {
             let is_open = !self.has_ended(now_ms) || self.alerted.is_some();
             self.told.insert(EVERY_RECEIVER.to_owned(), Told { is_open, ..Told::default() });
         }

@@ -31,8 +31,6 @@ pub(crate) struct FindingFilter<'a> {
     /// A time in which the trouble must have shown.
     pub(crate) active: Option<TimeSpan>,
     pub(crate) limit: usize,
-    /// Whether incidents and restarts are listed.
-    pub(crate) has_incidents: bool,
 }
 
 /// Lists each incident that a regression, a leak or an outlier explains as a part of that finding.
@@ -161,7 +159,6 @@ impl FindingsService {
         dismissals.retain(|dismissal| filter.service.is_none() || filter.service == dismissal.service.as_deref());
         let matches = |finding: &Finding| {
             filter.state.is_none_or(|state| state == finding.state)
-                && (filter.has_incidents || !finding.kind.is_incident())
                 && filter.kind.is_none_or(|kind| kind == finding.kind)
                 && filter.service.is_none_or(|service| service == finding.service)
                 && filter.active.is_none_or(|span| finding.has_shown_within(span.from_ms, span.until_ms))

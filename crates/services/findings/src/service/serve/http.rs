@@ -10,10 +10,9 @@ use flamelake_model::{DAY_MS, StatusError, TenantId};
 use flamelake_rpc::{CallerName, HttpError, RequestTenants, TenancyMode};
 use flamelake_wire::alerts::{AlertExplanation, AlertGroup, AlertReceipt, ExplanationParameters};
 use flamelake_wire::moment::{parse_duration_ms, parse_time_to_unix_ms};
-use flamelake_wire::old_commands::knows_incidents;
 use flamelake_wire::parameters::{FindingsApiParameters, parameters_from_pairs};
 use flamelake_wire::receivers::ReceiverTest;
-use http::{HeaderMap, HeaderValue};
+use http::HeaderMap;
 
 use super::answers::FindingFilter;
 use super::joined::ListedTenants;
@@ -49,15 +48,13 @@ impl FindingsService {
 struct Request {
     tenants: RequestTenants,
     params: FindingsApiParameters,
-    knows_incidents: bool,
 }
 
 impl Request {
     fn new(tenancy: TenancyMode, headers: &HeaderMap, RawQuery(query): RawQuery) -> Result<Self, StatusError> {
         let pairs = url::form_urlencoded::parse(query.as_deref().unwrap_or_default().as_bytes()).into_owned();
         let pairs = Vec::from_iter(pairs.filter(|(_, value)| !value.is_empty()));
-        let knows_incidents = knows_incidents(|name| headers.get(name).map(HeaderValue::as_bytes));
-        Ok(Self { tenants: tenancy.tenants(headers)?, params: parameters_from_pairs(&pairs), knows_incidents })
+        Ok(Self { tenants: tenancy.tenants(headers)?, params: parameters_from_pairs(&pairs) })
     }
 
     fn tenant(&self) -> Result<&TenantId, StatusError> {
@@ -102,7 +99,6 @@ impl Request {
             id: None,
             active: None,
             limit: self.limit()?,
-            has_incidents: self.knows_incidents,
         })
     }
 

@@ -81,7 +81,6 @@ impl FindingsService {
             id: None,
             active: None,
             limit: OVERVIEW_FINDINGS,
-            has_incidents: true,
         };
         let tenants = ListedTenants { names: tenants, are_shown: tenants.len() > 1 };
         let FindingList { findings: open_findings, checked, .. } = self.list_findings_of_all(tenants, filter).await?;

@@ -39,7 +39,7 @@ impl Comparison {
         Some(NamedGrowth {
             function: culprit.name.to_owned(),
             explanation: culprit.explanation.clone(),
-            is_proven: self.regressions.iter().flatten().any(|it| it.function == culprit.name),
+            is_proven: self.regressions.iter().any(|it| it.function == culprit.name),
             text: format!("{} {}", self.headline, self.summary),
         })
     }

@@ -77,34 +77,6 @@ fn the_gate_fails_for_regressions_only() {
 }
 
 #[test]
-fn the_gate_follows_the_verdict_of_an_older_server() {
-    let usual = [0.5, 0.3, 0.2];
-    let passes = |explained: &str| RegressionVerdict {
-        verdict: ReleaseVerdict::Pass,
-        explained: vec![explained.to_owned()],
-        ..RegressionVerdict::default()
-    };
-    let fails = |growth: f64| RegressionVerdict {
-        verdict: ReleaseVerdict::Fail,
-        function: "encode".to_owned(),
-        growth,
-        ..RegressionVerdict::default()
-    };
-    for (after, release, expected) in [
-        ([0.5, 0.3, 0.4], passes("log"), ""),
-        ([0.5, 0.3, 0.4], passes("parse"), "log"),
-        (usual, fails(2.0 * BOUND), "encode"),
-        (usual, fails(BOUND / 2.0), ""),
-    ] {
-        let fleets = [noisy(1, 0, |_, function| usual[function]), noisy(2, 0, |_, function| after[function])];
-        let mut found = compare_fleets(fleets.each_ref(), &OPTIONS);
-        found.release = Some(release);
-        found.regressions = None;
-        assert_eq!(blame(found.find_cost_growth_above(BOUND)), expected, "{}", found.summary);
-    }
-}
-
-#[test]
 fn total_work_and_cost_are_stated_apart() {
     let fleets =
         [exact(41, [3, 40], [0.6, 0.456, 0.144]), exact(42, [3, 40], [0.6 * 0.89, 0.456 * 0.89, 0.144 * 0.89 * 1.3])];
