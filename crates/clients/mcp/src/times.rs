@@ -1,7 +1,6 @@
 //! Parses and formats times for assistants, always in UTC.
 
-use chrono::DateTime;
-use flamelake_wire::moment::{RangeError, TimeZone, parse_typed_range};
+use flamelake_wire::moment::{RangeError, TimeZone, format_rfc_3339, parse_typed_range};
 
 use crate::error::ToolError;
 use crate::quote::quote;
@@ -24,8 +23,7 @@ pub(crate) fn range([from, until]: [&str; 2], default_from: &str, now_ms: i64) -
 
 /// Formats a time in a form that the tools also accept: `2026-11-22T15:00:00Z`.
 pub(crate) fn show(ms: i64) -> String {
-    let moment = DateTime::from_timestamp_millis(ms).unwrap_or_default();
-    moment.format("%Y-%m-%dT%H:%M:%SZ").to_string()
+    format_rfc_3339(ms)
 }
 
 /// Formats a range without repeating the date: `2026-11-22T15:00:00Z to 16:00:00Z`.

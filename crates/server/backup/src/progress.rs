@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use chrono::{DateTime, SecondsFormat};
 use flamelake_model::TenantId;
+use jiff::Timestamp;
 
 /// The receiver of a run's progress and events.
 #[derive(Clone, Copy)]
@@ -85,5 +85,5 @@ pub(crate) fn count(counter: &AtomicU64, more: u64) {
 
 /// Formats Unix milliseconds as RFC 3339 without rounding, so that passing the text to `--at` selects the same snapshot.
 pub fn format_timestamp(unix_ms: i64) -> String {
-    DateTime::from_timestamp_millis(unix_ms).unwrap_or_default().to_rfc3339_opts(SecondsFormat::Millis, true)
+    format!("{:.3}", Timestamp::from_millisecond(unix_ms).unwrap_or_default())
 }

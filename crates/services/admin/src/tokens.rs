@@ -58,8 +58,8 @@ impl AdminService {
 
         let order = TokenCreation { name, token, has_chosen_hash: request.sha256.is_some(), keeps_expiry };
         let file = token_file.list_tokens();
-        let expiry = request.expires_at_ms.and_then(chrono::DateTime::from_timestamp_millis);
-        let until = expiry.map(|at| format!(" until {at}")).unwrap_or_default();
+        let expiry = request.expires_at_ms.map(flamelake_wire::moment::to_utc_date_time);
+        let until = expiry.map(|at| format!(" until {} {} UTC", at.date(), at.time())).unwrap_or_default();
         let action = format!("token {name}: create with {} for {}{until}", grant.rights, grant.tenants);
         self.change(caller.actor, &action, &|state| order.decide(state, &file)).await?;
 

@@ -1,45 +1,46 @@
 //! The date functions of PromQL, in UTC.
 
-use chrono::{DateTime, Datelike as _, Timelike as _, Utc};
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
 
 /// Converts Unix seconds to a date. Returns `None` if the value is not finite or out of range.
-pub(crate) fn date(seconds: f64) -> Option<DateTime<Utc>> {
+pub(crate) fn date(seconds: f64) -> Option<DateTime> {
     if !seconds.is_finite() {
         return None;
     }
-    DateTime::from_timestamp(seconds as i64, 0)
+    Timestamp::from_second(seconds as i64).ok().map(|time| Offset::UTC.to_datetime(time))
 }
 
-pub(crate) fn minute(at: &DateTime<Utc>) -> u32 {
-    at.minute()
+pub(crate) fn minute(at: DateTime) -> i16 {
+    at.minute().into()
 }
 
-pub(crate) fn hour(at: &DateTime<Utc>) -> u32 {
-    at.hour()
+pub(crate) fn hour(at: DateTime) -> i16 {
+    at.hour().into()
 }
 
 /// Returns the day of the week, from 0 for Sunday to 6 for Saturday.
-pub(crate) fn day_of_week(at: &DateTime<Utc>) -> u32 {
-    at.weekday().num_days_from_sunday()
+pub(crate) fn day_of_week(at: DateTime) -> i16 {
+    at.weekday().to_sunday_zero_offset().into()
 }
 
-pub(crate) fn day_of_month(at: &DateTime<Utc>) -> u32 {
-    at.day()
+pub(crate) fn day_of_month(at: DateTime) -> i16 {
+    at.day().into()
 }
 
-pub(crate) fn day_of_year(at: &DateTime<Utc>) -> u32 {
-    at.ordinal()
+pub(crate) fn day_of_year(at: DateTime) -> i16 {
+    at.day_of_year()
 }
 
-pub(crate) fn days_in_month(at: &DateTime<Utc>) -> u32 {
-    u32::from(at.num_days_in_month())
+pub(crate) fn days_in_month(at: DateTime) -> i16 {
+    at.days_in_month().into()
 }
 
-pub(crate) fn month(at: &DateTime<Utc>) -> u32 {
-    at.month()
+pub(crate) fn month(at: DateTime) -> i16 {
+    at.month().into()
 }
 
-/// Returns the year. Negative years are returned as 0.
-pub(crate) fn year(at: &DateTime<Utc>) -> u32 {
-    u32::try_from(at.year()).unwrap_or_default()
+pub(crate) fn year(at: DateTime) -> i16 {
+    at.year()
 }

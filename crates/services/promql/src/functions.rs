@@ -1,7 +1,7 @@
 //! The table of functions: their names, argument and return types, and implementations. Prometheus functions that are not supported get an
 //! error that says what to use instead.
 
-use chrono::{DateTime, Utc};
+use jiff::civil::DateTime;
 
 use crate::calendar;
 use crate::kind::Kind;
@@ -28,7 +28,7 @@ pub(crate) enum Body {
     /// A mathematical function, which is applied to each value separately.
     Math(fn(f64) -> f64),
     /// A date function, which reads each value as Unix seconds. Without an argument, it uses the evaluation time.
-    Calendar(fn(&DateTime<Utc>) -> u32),
+    Calendar(fn(DateTime) -> i16),
     /// A function that reduces the samples of each time window to one value, such as `sum_over_time`.
     OverTime(OverTime),
     /// A function that describes the change within each time window, such as `delta`. It needs at least two samples in the window.
@@ -67,7 +67,7 @@ const fn trend(name: &'static str, body: Trend) -> Function {
     function(name, &[Range], Vector, Body::Trend(body))
 }
 
-const fn calendar(name: &'static str, body: fn(&DateTime<Utc>) -> u32) -> Function {
+const fn calendar(name: &'static str, body: fn(DateTime) -> i16) -> Function {
     Function { optional: 1, ..function(name, &[Vector], Vector, Body::Calendar(body)) }
 }
 

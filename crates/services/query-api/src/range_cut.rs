@@ -3,9 +3,9 @@
 use std::fmt;
 use std::time::Duration;
 
-use chrono::{DateTime, SecondsFormat};
 use flamelake_config::format_duration;
 use flamelake_model::{TenantId, TimestampMs};
+use flamelake_wire::moment::format_rfc_3339;
 
 use crate::limits::{QueryLimits, TenantLimits};
 
@@ -30,7 +30,7 @@ fn subtract(now: TimestampMs, age: Duration) -> i64 {
 
 /// Writes a time in UTC, to the second.
 pub(crate) fn format_time(ms: i64) -> String {
-    DateTime::from_timestamp_millis(ms).unwrap_or_default().to_rfc3339_opts(SecondsFormat::Secs, true)
+    format_rfc_3339(ms)
 }
 
 impl RangeCut {

@@ -40,7 +40,7 @@ impl Event {
     }
 
     fn start_ns(&self) -> Option<i64> {
-        chrono::DateTime::parse_from_rfc3339(self.start.as_str()?).ok()?.timestamp_nanos_opt()
+        self.start.as_str()?.parse::<jiff::Timestamp>().ok()?.as_nanosecond().try_into().ok()
     }
 }
 

@@ -8,6 +8,7 @@ mod number;
 mod calendar;
 mod calendar_time;
 mod zone;
+mod utc;
 
 use flamelake_model::{DAY_MS, multiply_decimal_floor};
 pub use jiff::tz::TimeZone;
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use self::calendar_time::CalendarTime;
 pub use self::error::{RangeEnd, RangeError, TimeError};
+pub use self::utc::{format_rfc_3339, parse_rfc_3339, to_utc_date_time};
 pub use self::zone::find_time_zone;
 
 // Times and durations are nanoseconds in this module.

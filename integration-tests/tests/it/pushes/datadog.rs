@@ -66,7 +66,7 @@ async fn profiles_of_dotnet_and_node_have_their_names_series_and_times() -> anyh
         })
     });
     let profile = profile.add_sample_with_labels(frames, &[1], |one| _ = one.label("exception message", &message));
-    let start = chrono::DateTime::from_timestamp_nanos(start_ns).to_rfc3339();
+    let start = jiff::Timestamp::from_nanosecond(start_ns.into()).unwrap().to_string();
     let event = json!({"tags_profiler": "service:shop", "start": start}).to_string().into_bytes();
     // Replace the builder's default file name `main.go`, which would make the server treat this as a Go profile.
     let mut bytes = profile.encode_uncompressed();

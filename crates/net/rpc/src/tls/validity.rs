@@ -3,7 +3,7 @@
 //! The parser walks the DER encoding only as far as the two times. rustls has already validated everything else.
 
 use asn1::{Tlv, UtcTime, X509GeneralizedTime};
-use chrono::NaiveDate;
+use jiff::civil::{DateTime, datetime};
 
 use super::files::{Pem, TlsError};
 
@@ -71,9 +71,14 @@ fn unix_seconds(element: &Tlv<'_>) -> Option<i64> {
         Ok(time) => time.as_datetime().clone(),
         Err(_) => element.parse::<X509GeneralizedTime>().ok()?.as_datetime().clone(),
     };
-    let date = NaiveDate::from_ymd_opt(time.year().into(), time.month().into(), time.day().into())?;
-    let moment = date.and_hms_opt(time.hour().into(), time.minute().into(), time.second().into())?;
-    Some(moment.and_utc().timestamp())
+    let [month, day, hour, minute, second] =
+        [time.month(), time.day(), time.hour(), time.minute(), time.second()].map(u8::cast_signed);
+    DateTime::new(time.year().cast_signed(), month, day, hour, minute, second, 0).ok().map(seconds_since_1970)
+}
+
+/// A certificate that never expires has the date 9999-12-31, which `jiff::Timestamp` cannot hold.
+fn seconds_since_1970(utc: DateTime) -> i64 {
+    utc.duration_since(datetime(1970, 1, 1, 0, 0, 0, 0)).as_secs()
 }
 
 #[cfg(test)]
@@ -114,7 +119,7 @@ mod tests {
         let output = Command::new("openssl").args(["x509", "-noout", which, "-in"]).arg(file).output().unwrap();
         let text = String::from_utf8(output.stdout).unwrap();
         let (_, date) = text.trim().split_once('=').unwrap();
-        chrono::NaiveDateTime::parse_from_str(date, "%b %e %H:%M:%S %Y GMT").unwrap().and_utc().timestamp()
+        seconds_since_1970(DateTime::strptime("%b %e %H:%M:%S %Y GMT", date).unwrap())
     }
 
     #[test]

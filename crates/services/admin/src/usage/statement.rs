@@ -3,20 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use chrono::{DateTime, Datelike as _, NaiveDate};
 use flamelake_api::roles::meter::{OVERFLOW_SERVICE_NAME, USAGE_SERVICES_PER_TENANT_MAX, UsageMeter};
 use flamelake_block::meta::Ulid;
 use flamelake_model::{DAY_MS, TenantLife};
 use flamelake_object_storage::VersionedTenantDocument;
 use flamelake_wire::admin::ServiceUsageCounters;
+use flamelake_wire::moment::to_utc_date_time;
+use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use crate::directory::TenantDirectory;
 
 pub(super) const FOLDER: &str = "admin/usage/";
 
-pub(super) fn to_date(day: i64) -> NaiveDate {
-    DateTime::from_timestamp_millis(day * DAY_MS).unwrap_or_default().date_naive()
+pub(super) fn to_date(day: i64) -> Date {
+    to_utc_date_time(day * DAY_MS).date()
 }
 
 /// A calendar month, which displays as `2026-12`. It is stored as the date of its first day, in days since the Unix epoch.
@@ -25,13 +26,14 @@ pub(crate) struct Month(i64);
 
 impl Month {
     pub(crate) fn from_day(day: i64) -> Self {
-        Self(day - i64::from(to_date(day).day0()))
+        Self(day - i64::from(to_date(day).day() - 1))
     }
 
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let (year, month) = text.trim().split_once(['-', '/', '.'])?;
         let year = year.parse().ok().filter(|year| (1970..=9999).contains(year))?;
-        Some(Self((NaiveDate::from_ymd_opt(year, month.parse().ok()?, 1)? - to_date(0)).num_days()))
+        let first_day = Date::new(year, month.parse().ok()?, 1).ok()?;
+        Some(Self(first_day.duration_since(to_date(0)).as_hours() / 24))
     }
 
     pub(crate) fn previous(self) -> Self {
@@ -45,7 +47,7 @@ impl Month {
 
 impl std::fmt::Display for Month {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        to_date(self.0).format("%Y-%m").fmt(f)
+        to_date(self.0).strftime("%Y-%m").fmt(f)
     }
 }
 

@@ -269,7 +269,7 @@ impl Story {
             for alert in replica.list_alerts() {
                 let [id, row, end] = [&alert["labels"]["finding"], &alert["annotations"]["summary"], &alert["endsAt"]]
                     .map(|it| it.as_str().unwrap());
-                let ends_ms = chrono::DateTime::parse_from_rfc3339(end).unwrap().timestamp_millis();
+                let ends_ms = flamelake_wire::moment::parse_rfc_3339(end).unwrap();
                 alerts.insert(id.to_owned(), (cut_figures(row).unwrap(), ends_ms));
             }
             replica.received.lock().bodies.clear();

@@ -36,7 +36,7 @@ pub(crate) fn call(evaluator: &Evaluator<'_>, call: &Call, steps: EvaluationTime
         Body::Math(function) => evaluator.map(vector()?, function)?,
         Body::Calendar(part) => {
             let seconds = if call.arguments.is_empty() { now(evaluator, steps)? } else { vector()? };
-            evaluator.map(seconds, |value| calendar::date(value).map_or(f64::NAN, |date| f64::from(part(&date))))?
+            evaluator.map(seconds, |value| calendar::date(value).map_or(f64::NAN, |date| f64::from(part(date))))?
         }
         Body::OverTime(what) => evaluator.windows(argument(0)?)?.over_time(what, steps, evaluator.budget)?,
         Body::Trend(trend) => {

@@ -1,9 +1,9 @@
 //! Parses the parameters of the Prometheus HTTP API, from the query string and from a form body.
 
-use chrono::DateTime;
 use flamelake_model::selector::Matcher;
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_promql::{EvaluationTimes, TIME_MS_MAX, parse_duration_ms, parse_selector};
+use flamelake_wire::moment::parse_rfc_3339;
 
 /// The maximum number of steps in a range query.
 const POINTS_MAX: i64 = 11_000;
@@ -88,7 +88,7 @@ pub(crate) fn invalid(name: &str, why: &str) -> StatusError {
 fn time(text: &str) -> Option<i64> {
     match text.parse::<f64>() {
         Ok(seconds) => milliseconds(seconds),
-        Err(_) => DateTime::parse_from_rfc3339(text).ok().map(|time| time.timestamp_millis()),
+        Err(_) => parse_rfc_3339(text),
     }
 }
 

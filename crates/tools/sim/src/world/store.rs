@@ -4,10 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
-use chrono::{DateTime, Utc};
 use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{
@@ -41,7 +40,7 @@ impl Objects {
     fn meta(key: &str, object: &Object) -> ObjectMeta {
         ObjectMeta {
             location: Path::from(key),
-            last_modified: DateTime::<Utc>::from_timestamp_millis(object.modified_ms).unwrap_or_default(),
+            last_modified: (UNIX_EPOCH + Duration::from_millis(object.modified_ms.unsigned_abs())).into(),
             size: object.bytes.len() as u64,
             e_tag: None,
             version: None,

@@ -1,10 +1,10 @@
 //! Writes the texts that are added to findings and releases when a client requests them. These are the yearly costs, the scope and the
 //! duration, the summary of what was checked, and the verdict in Markdown.
 
-use chrono::{DateTime, Datelike as _, Timelike as _};
 use flamelake_comparison::markup::{format_code, format_words};
 use flamelake_readings::amount::format_count_with_noun;
 use flamelake_readings::money::Prices;
+use jiff::Timestamp;
 
 use super::{Ending, Finding, FindingScanProgress, FindingState, Release, ReleaseVerdict};
 
@@ -129,8 +129,7 @@ fn describe_too_early(count: usize, noun: &str, ready_ms: Option<i64>) -> Option
 
 /// Formats a time for a reader whose time zone the server does not know: `2027-01-15 08:00 UTC`.
 pub fn format_utc_minute(unix_ms: i64) -> String {
-    let time = DateTime::from_timestamp_millis(unix_ms).unwrap_or_default();
-    format!("{}-{:02}-{:02} {:02}:{:02} UTC", time.year(), time.month(), time.day(), time.hour(), time.minute())
+    Timestamp::from_millisecond(unix_ms).unwrap_or_default().strftime("%Y-%m-%d %H:%M UTC").to_string()
 }
 
 impl Release {

@@ -3,11 +3,12 @@
 
 use std::ops::RangeInclusive;
 
-use chrono::{Datelike as _, NaiveDate, NaiveTime, Timelike as _};
+use jiff::civil::{Date, Time};
 
 use super::calendar_time::{CalendarTime, Day};
+use super::utc::UNIX_EPOCH;
 use super::zone::{WrittenZone, find_time_zone, format_clock, format_offset};
-use super::{Author, DAY, HOUR, MINUTE, SECOND, TimeError, is_digits};
+use super::{Author, DAY, HOUR, MINUTE, TimeError, is_digits};
 
 const DATES: [&str; 3] = ["%Y-%m-%d", "%Y/%m/%d", "%Y%m%d"];
 const CLOCKS: [&str; 5] = ["%H:%M:%S%.f", "%H:%M", "%H.%M", "%H%M%S", "%H%M"];
@@ -73,15 +74,14 @@ pub(super) fn parse(text: &str, author: Author) -> Result<CalendarTime, TimeErro
 
 /// Parses a date into nanoseconds since 1970.
 pub(super) fn parse_calendar_day(text: &str) -> Option<i128> {
-    let date = DATES.iter().find_map(|format| NaiveDate::parse_from_str(text, format).ok())?;
-    let days = date.signed_duration_since(NaiveDate::default()).num_days();
-    (1970..=9999).contains(&date.year()).then(|| i128::from(days) * DAY)
+    let date = DATES.iter().find_map(|format| Date::strptime(format, text).ok())?;
+    (1970..=9999).contains(&date.year()).then(|| date.duration_since(UNIX_EPOCH.date()).as_nanos())
 }
 
 /// Parses `9:30` or `10:30:15.5` into nanoseconds since midnight.
 pub(super) fn parse_time_of_day(text: &str) -> Option<i128> {
-    let time = CLOCKS.iter().find_map(|format| NaiveTime::parse_from_str(text.trim(), format).ok())?;
-    Some(i128::from(time.num_seconds_from_midnight()) * SECOND + i128::from(time.nanosecond()))
+    let time = CLOCKS.iter().find_map(|format| Time::strptime(format, text.trim()).ok())?;
+    Some(time.duration_since(Time::midnight()).as_nanos())
 }
 
 /// Splits a time of day from its optional UTC offset: `z`, `utc`, `+01:00`, `-0800`, `+1` or `utc+1`. Either part may be empty.

@@ -193,8 +193,8 @@ async fn profiles_that_expire_before_the_daily_count_are_billed() -> anyhow::Res
 /// Once a month's last block has expired, no remaining block would cause the usage of that month to be counted again.
 #[tokio::test]
 async fn late_profiles_of_a_month_whose_blocks_have_expired_are_billed() -> anyhow::Result<()> {
-    let now = chrono::DateTime::from_timestamp_nanos(now_ns());
-    bill_expired_profiles(now_ns() - i64::from(chrono::Datelike::day(&now) + 1) * 86_400_000_000_000).await
+    let now = jiff::Timestamp::from_nanosecond(now_ns().into())?.in_tz("UTC")?;
+    bill_expired_profiles(now_ns() - i64::from(now.day() + 1) * 86_400_000_000_000).await
 }
 
 async fn bill_expired_profiles(at_ns: i64) -> anyhow::Result<()> {
@@ -215,7 +215,7 @@ async fn bill_expired_profiles(at_ns: i64) -> anyhow::Result<()> {
         .await?;
     }
     let bill =
-        root.admin(&format!("usage --month {}", &chrono::DateTime::from_timestamp_nanos(at_ns).to_rfc3339()[..7]))?;
+        root.admin(&format!("usage --month {}", jiff::Timestamp::from_nanosecond(at_ns.into())?.strftime("%Y-%m")))?;
     ensure!(bill[0]["profiles"] == 10, "{bill}");
     Ok(())
 }

@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono::{DateTime, SecondsFormat};
 use flamelake_detection::finding::Finding;
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
+use flamelake_wire::moment::format_rfc_3339;
 use serde_json::{Value, json};
 use tracing::warn;
 
@@ -226,5 +226,5 @@ impl Alert {
 }
 
 fn format_time(unix_ms: i64) -> String {
-    DateTime::from_timestamp_millis(unix_ms).unwrap_or_default().to_rfc3339_opts(SecondsFormat::Secs, true)
+    format_rfc_3339(unix_ms)
 }

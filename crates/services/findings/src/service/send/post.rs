@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use chrono::DateTime;
 use flamelake_outgoing::{HttpClientCertificates, HttpOptions};
 use flamelake_runtime::format_error_chain;
+use jiff::fmt::rfc2822;
 use reqwest::header::RETRY_AFTER;
 use reqwest::{RequestBuilder, Response, StatusCode};
 use serde_json::Value;
@@ -127,6 +127,6 @@ fn describe_error(error: reqwest::Error) -> String {
 /// The header has a number of seconds, or a date.
 fn read_retry_after(response: &Response, now_ms: i64) -> Option<Duration> {
     let text = response.headers().get(RETRY_AFTER)?.to_str().ok()?.trim();
-    let until_date = || Some((DateTime::parse_from_rfc2822(text).ok()?.timestamp_millis() - now_ms) as f64 / 1000.0);
+    let until_date = || Some((rfc2822::parse(text).ok()?.timestamp().as_millisecond() - now_ms) as f64 / 1000.0);
     Duration::try_from_secs_f64(text.parse().ok().or_else(until_date)?).ok()
 }
