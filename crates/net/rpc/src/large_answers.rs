@@ -41,16 +41,18 @@ pub async fn offload_to_thread_if_large<T: Send + 'static>(
     if bytes <= INLINE_BYTES_MAX { Ok(work()) } else { run_blocking(work).await }
 }
 
-/// Like [`offload_to_thread_if_large`], for work whose size is not known beforehand. It always uses a blocking thread.
+/// Runs work that may take longer than a millisecond on a blocking thread, so that it does not delay other connections.
 ///
 /// # Errors
 /// Fails with `internal` if the work panics, or if the process stops.
 pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, StatusError> {
     // The request's memory stays reserved until the work ends, even if the client has gone.
     let memory = RequestMemoryAccount::current();
-    flamelake_runtime::spawn_blocking(move || memory.run_as_current_account(work))
-        .await
-        .map_err(|error| StatusError::internal(format!("internal error: the response could not be encoded: {error}")))
+    flamelake_runtime::spawn_blocking(move || memory.run_as_current_account(work)).await.map_err(|error| {
+        StatusError::internal(format!(
+            "internal error: a background task ended unexpectedly ({error}); please report this"
+        ))
+    })
 }
 
 /// Awaits a call into the `connectrpc` library. After the handler has called [`leave_async_thread`], the next poll of the call runs on a

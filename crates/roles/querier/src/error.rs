@@ -36,9 +36,6 @@ pub enum QuerierError {
         /// Why the last attempt failed.
         last: String,
     },
-    /// A task that plans or merges ended without a result. This is a bug in Flamelake.
-    #[error("internal error: a background task of the query panicked or was cancelled; please report this")]
-    Worker(#[source] tokio::task::JoinError),
 }
 
 impl HasErrorCode for QuerierError {
@@ -47,7 +44,6 @@ impl HasErrorCode for QuerierError {
             Self::TooManyQueries { .. } => ErrorCode::ResourceExhausted,
             Self::Timeout { .. } => ErrorCode::DeadlineExceeded,
             Self::TooManyReplans { .. } => ErrorCode::Unavailable,
-            Self::Worker(_) => ErrorCode::Internal,
         }
     }
 }

@@ -1,12 +1,11 @@
-//! Merges partial answers, and moves CPU-bound work off the async threads.
+//! Merges partial answers.
 
 use flamelake_model::StatusError;
 use flamelake_model::merge::QueryResultMerger;
 use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_pprof::PprofMerger;
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
-
-use crate::error::QuerierError;
 
 /// Merges partial answers into one answer over all their rows.
 pub(crate) async fn merge(
@@ -48,13 +47,4 @@ pub(crate) async fn await_and_charge(
     let part = call.await?;
     let charge = memory.reserve(part.result.memory_bytes()).await;
     Ok((part, charge))
-}
-
-/// Runs work that may take longer than a millisecond on a blocking thread, so that it does not delay other connections.
-pub(crate) async fn run_blocking<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, StatusError> {
-    flamelake_runtime::spawn_blocking(work)
-        .await
-        .map_err(|error| StatusError::from_error_with_code(&QuerierError::Worker(error)))
 }

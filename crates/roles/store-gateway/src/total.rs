@@ -3,9 +3,8 @@
 use flamelake_model::StatusError;
 use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_query_engine::PartialAnswerMerger;
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
-
-use crate::error::StoreGatewayError;
 
 /// Partial answers that are waiting to be merged, with their reservations in the query's memory budget.
 #[derive(Debug, Default)]
@@ -66,7 +65,7 @@ impl MergedAnswer {
             let PartialAnswers { answers, charges: _charges } = parts;
             answers.into_iter().try_for_each(|part| self.merger.add(part)).map(|()| self)
         };
-        let mut total = if is_quick { add()? } else { run_blocking(add).await? };
+        let mut total = if is_quick { add()? } else { run_blocking(add).await?? };
         total.charge.resize_to_bytes(total.merger.memory_bytes()).await;
         Ok(total)
     }
@@ -77,11 +76,4 @@ impl MergedAnswer {
         self.charge.resize_to_bytes(self.merger.memory_bytes() / 2 * 3).await;
         self.merger.finish()
     }
-}
-
-async fn run_blocking(
-    work: impl FnOnce() -> Result<MergedAnswer, StatusError> + Send + 'static,
-) -> Result<MergedAnswer, StatusError> {
-    let done = flamelake_runtime::spawn_blocking(work).await;
-    done.map_err(|error| StatusError::from_error_with_code(&StoreGatewayError::Worker(error)))?
 }

@@ -9,7 +9,6 @@ mod config;
 mod service;
 mod scope;
 mod client;
-mod blocking;
 mod error;
 mod metrics;
 #[cfg(test)]

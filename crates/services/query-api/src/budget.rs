@@ -4,9 +4,8 @@ use flamelake_model::StatusError;
 use flamelake_model::merge::estimate_pprof_merge_bytes;
 use flamelake_model::tree::Tree;
 use flamelake_rpc::RequestMemoryAccount;
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
-
-use crate::blocking::run_blocking;
 
 /// The working memory needed to truncate a call tree, in bytes per node. It holds the node's total value, its index in the output, and a
 /// copy of the total. The copies are used to find the threshold below which nodes are dropped.

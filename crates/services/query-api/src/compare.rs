@@ -24,12 +24,12 @@ use flamelake_detection::watch::{MeasuredResource, REGRESSION_LOOKBACK_MS};
 use flamelake_model::StatusError;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
+use flamelake_rpc::large_answers::run_blocking;
 
 pub(crate) use self::kept_paths::KeptPaths;
 use self::kept_paths::Subject;
 use self::side::SideReader;
 use crate::QueryApi;
-use crate::blocking::run_blocking;
 use crate::budget::hold_until_sent;
 use crate::check::{FunctionSeriesInput, SampleFilterInput};
 use crate::request::Request;

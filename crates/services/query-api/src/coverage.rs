@@ -10,9 +10,9 @@ use flamelake_model::selector::Selector;
 use flamelake_model::sender::SenderKind;
 use flamelake_model::{DAY_MS, ErrorCode, ProfileId, StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_readings::reading::{MachineUptime, ProfileAggregationParams, ProfileAggregator, TimeSteps};
+use flamelake_rpc::large_answers::run_blocking;
 
 use crate::QueryApi;
-use crate::blocking::run_blocking;
 use crate::hourly_sums::reads_hourly_sums;
 use crate::request::Request;
 

@@ -7,8 +7,6 @@ use flamelake_model::{ErrorCode, HasErrorCode};
 pub(crate) enum QueryApiError {
     #[error("internal error: a partial result does not match the query; please report this")]
     Mismatch,
-    #[error("internal error: a background task of the query panicked or was cancelled; please report this")]
-    Worker(#[source] tokio::task::JoinError),
 }
 
 impl HasErrorCode for QueryApiError {

@@ -26,6 +26,7 @@ use flamelake_api::flamebearer::FlamebearerDocument;
 use flamelake_api::types::v1 as types;
 use flamelake_model::stack_filter::{StackFilter, format_filter_term};
 use flamelake_model::{HOUR_MS, StatusError, TimestampMs, label_name};
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_rpc::{HttpError, TenancyMode};
 use flamelake_wire::parameters::{SampleFilterParameters, parameters_from_pairs};
 use http::header;
@@ -35,7 +36,6 @@ use tower_http::compression::CompressionLayer;
 
 use self::selector::TypedSelector;
 use self::timeline::{Axis, BARS, step_seconds};
-use crate::blocking::run_blocking;
 use crate::check::{SampleFilterInput, SeriesInput, StacktracesInput};
 use crate::error::QueryApiError;
 use crate::notices::RequestHead;

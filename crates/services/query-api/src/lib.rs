@@ -18,7 +18,6 @@ mod tenants;
 mod owners;
 mod hourly_sums;
 mod budget;
-mod blocking;
 mod render;
 mod series;
 mod heatmap;

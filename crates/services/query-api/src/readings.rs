@@ -11,11 +11,11 @@ use flamelake_readings::reading::{ProfileAggregationParams, ProfileAggregator, Q
 use flamelake_readings::report::AggregatedProfileReport;
 use flamelake_readings::totals::{FilteredProfileAggregates, KeyedGroupRow};
 use flamelake_readings::weighted_tree::CallTreeLimits;
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_wire::parameters::ProfileReportSection;
 
 use self::tables::TableReader;
 use crate::QueryApi;
-use crate::blocking::run_blocking;
 use crate::budget::hold_until_sent;
 use crate::check::{FunctionSeriesInput, FunctionsInput};
 use crate::functions::{check_points, check_values};

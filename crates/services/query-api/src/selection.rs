@@ -29,6 +29,7 @@ use flamelake_readings::weighted_tree::{
     IntegerWeights, WeightedCallTree, approximate_weights_as_integers, fit_to_js_safe_integers,
     tree_view_to_flame_graph,
 };
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 
 use self::goroutines::runtime_frames_to_trim;
@@ -36,7 +37,6 @@ pub(crate) use self::types::{
     ANY_TYPE, StoredSelections, join_first_names, missing_data_notes, presumed_type, restrict_to_services,
 };
 use crate::QueryApi;
-use crate::blocking::run_blocking;
 use crate::coverage::CoverageInput;
 use crate::request::Request;
 

@@ -28,6 +28,7 @@ use flamelake_readings::inverted_tree::invert_tree;
 use flamelake_readings::kind::{are_related_profile_types, conventional_profile_type_id};
 use flamelake_readings::reading::QueryResultCaveat;
 use flamelake_readings::reading::note_cpu_time_from_wall_clock;
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_rpc::{MethodIdempotence, RequestMemoryAccount, RpcRouter};
 use flamelake_runtime::clock::SharedClock;
 
@@ -146,7 +147,7 @@ impl AdHocProfiles {
         self.quota.check(tenant, file.len() as u64).await?;
         let types = self.read(file.clone(), "").await?;
         let stored = self.store.add(tenant, &request.name, file).await?;
-        run_blocking(move || build_response(stored, &types, &v1::AdHocProfilesGetRequest::default(), nodes)).await
+        run_blocking(move || build_response(stored, &types, &v1::AdHocProfilesGetRequest::default(), nodes)).await?
     }
 
     async fn get(
@@ -157,7 +158,7 @@ impl AdHocProfiles {
         let nodes = self.nodes(tenant, request.max_nodes)?;
         let (stored, file) = self.store.get(tenant, &request.id).await?;
         let read = self.reader(file, &request.stacks)?;
-        run_blocking(move || build_response(stored, &read()?, &request, nodes)).await
+        run_blocking(move || build_response(stored, &read()?, &request, nodes)).await?
     }
 
     async fn list(&self, tenant: &TenantId) -> Result<v1::AdHocProfilesListResponse, StatusError> {
@@ -206,11 +207,11 @@ impl AdHocProfiles {
                 stacks: request.stacks,
             })
         };
-        run_blocking(work).await
+        run_blocking(work).await?
     }
 
     async fn read(&self, file: Bytes, stacks: &str) -> Result<Vec<TypeTree>, StatusError> {
-        run_blocking(self.reader(file, stacks)?).await
+        run_blocking(self.reader(file, stacks)?).await?
     }
 
     /// Returns a closure that decodes the file, to be run on a blocking thread.
@@ -270,13 +271,4 @@ fn build_response(
 
 fn json(document: &impl serde::Serialize) -> Result<String, StatusError> {
     serde_json::to_string(document).map_err(|error| StatusError::internal(error.to_string()))
-}
-
-async fn run_blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, StatusError> + Send + 'static,
-) -> Result<T, StatusError> {
-    let memory = RequestMemoryAccount::current();
-    flamelake_runtime::spawn_blocking(move || memory.run_as_current_account(work))
-        .await
-        .map_err(|error| StatusError::internal(error.to_string()))?
 }

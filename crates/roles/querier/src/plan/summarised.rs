@@ -12,10 +12,10 @@ use flamelake_model::merge::ResultSizeLimits;
 use flamelake_model::query::{Kind, PartialAnswer, PartialResult, Query, QueryStats};
 use flamelake_model::service_list::{labels_from_service_and_type, labels_if_query_lists_services};
 use flamelake_model::{Labels, StatusError};
+use flamelake_rpc::large_answers::run_blocking;
 use futures::stream::{self, StreamExt as _};
 
 use super::{BlockFilter, Catalog, Plan};
-use crate::merge::run_blocking;
 
 /// Maximum number of partition lists that one query reads concurrently.
 const LISTS_CONCURRENT: usize = 16;

@@ -20,12 +20,12 @@ use flamelake_readings::reading::{
     AggregatedProfileValue, AggregationMethod, ProfileAggregator, ProfilingPeriod, QueryResultCaveat,
 };
 use flamelake_readings::report::{AggregatedProfileReport, SourceLineCost};
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_runtime::query_memory::MemoryReservation;
 use futures::future::try_join_all;
 
 use super::slices::cut_slices;
 use crate::QueryApi;
-use crate::blocking::run_blocking;
 use crate::check::FunctionSeriesInput;
 use crate::request::Request;
 use crate::selection::{ANY_TYPE, Detail, ResolvedSelection, StoredSelections, missing_data_notes};

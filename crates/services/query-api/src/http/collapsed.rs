@@ -5,9 +5,9 @@ use std::convert::Infallible;
 use axum::body::Body;
 use flamelake_model::StatusError;
 use flamelake_model::tree::Tree;
+use flamelake_rpc::large_answers::run_blocking;
 
 use crate::QueryApi;
-use crate::blocking::run_blocking;
 use crate::check::StacktracesInput;
 use crate::request::Request;
 

@@ -77,7 +77,7 @@ pub(super) async fn compare(
         OutputFormat::Markdown => ("text/markdown; charset=utf-8", Comparison::to_markdown),
         OutputFormat::Svg => ("image/svg+xml", Comparison::to_svg_chart),
     };
-    let text = crate::blocking::run_blocking(move || found.map(|found| write(&found))).await?;
+    let text = flamelake_rpc::large_answers::run_blocking(move || found.map(|found| write(&found))).await?;
     Ok(answer(text, |text| ([(header::CONTENT_TYPE, kind)], text).into_response()))
 }
 

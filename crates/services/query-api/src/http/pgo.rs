@@ -11,13 +11,13 @@ use flamelake_model::query::kind::GoPgoOptions;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{ErrorCode, HOUR_MS, StatusError, label_name};
 use flamelake_rpc::HttpError;
+use flamelake_rpc::large_answers::run_blocking;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use http::header;
 use prost::Message as _;
 
 use super::{Params, Routes, answer};
-use crate::blocking::run_blocking;
 use crate::check::{SampleFilterInput, StacktracesInput};
 use crate::notices::RequestHead;
 

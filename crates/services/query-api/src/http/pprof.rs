@@ -10,6 +10,7 @@ use flamelake_api::google::v1::{Label, Profile};
 use flamelake_model::HOUR_MS;
 use flamelake_pprof::LABEL_MARKER_FUNCTION_NAME;
 use flamelake_rpc::HttpError;
+use flamelake_rpc::large_answers::run_blocking;
 use http::header;
 use prost::Message as _;
 
@@ -17,7 +18,6 @@ use super::readings::with_form;
 use super::selector::TypedSelector;
 use super::{GROUP_BY_MAX, Routes, answer, stacktraces};
 use crate::QueryApi;
-use crate::blocking::run_blocking;
 use crate::check::{SampleFilterInput, StacktracesInput};
 use crate::notices::RequestHead;
 use crate::request::Request;

@@ -16,11 +16,11 @@ use flamelake_model::label_meaning::OUT_OF_MEMORY_LABEL;
 use flamelake_model::{DAY_MS, MINUTE_MS, StatusError};
 use flamelake_readings::reading::QueryResultCaveat;
 use flamelake_readings::topic::{ProfileCategory, is_lock_wait_measurement};
+use flamelake_rpc::large_answers::run_blocking;
 
 use super::history::{Moment, choose_history};
 use super::records::Records;
 use super::source::KindProfiles;
-use crate::blocking::run_blocking;
 
 /// What has been found at one moment.
 #[derive(Default)]

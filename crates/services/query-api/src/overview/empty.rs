@@ -13,11 +13,11 @@ use flamelake_readings::kind::{
 };
 use flamelake_readings::topic::{ProfileCategory, group_types_for_overview, profile_kind_title};
 use flamelake_readings::type_name::is_full_profile_type_id;
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_wire::request_id::TraceOrSpanId;
 
 use super::source::{KindProfiles, keep_matchers, service_of, widen_to_service, write_labels};
 use crate::QueryApi;
-use crate::blocking::run_blocking;
 use crate::request::Request;
 
 /// The maximum number of alternative queries to suggest for an empty result, such as queries for other kinds of measurement.

@@ -13,6 +13,7 @@ use flamelake_model::{Labels, StatusError, label_name};
 use flamelake_readings::kind::EquivalentProfileTypes;
 use flamelake_readings::reading::QueryResultCaveat;
 use flamelake_readings::topic::{OWN_CODE_IN_HANDLERS_FILTER, group_types_for_overview, includes_idle_thread_time};
+use flamelake_rpc::large_answers::run_blocking;
 use futures::future::try_join_all;
 
 use super::detection::Look;
@@ -22,7 +23,6 @@ use super::source::KindProfiles;
 use super::tenant_service::{list_key_labels, split_service_key, to_service_key};
 use super::{KINDS_MAX, StoredFindings};
 use crate::QueryApi;
-use crate::blocking::run_blocking;
 use crate::request::Request;
 use crate::selection::{join_first_names, missing_data_notes};
 

@@ -16,11 +16,11 @@ use flamelake_model::stack_filter::FrameGranularity;
 use flamelake_model::{Labels, MINUTE_MS, StatusError, label_name};
 use flamelake_readings::reading::TimeSteps;
 use flamelake_readings::topic::ProfileCategory;
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_runtime::query_memory::MemoryReservation;
 
 use super::records::{KeptRecord, Plan, RecordKey, Records};
 use super::source::KindProfiles;
-use crate::blocking::run_blocking;
 use crate::request::{KnownSenders, Request};
 use crate::selection::ResolvedSelection;
 

@@ -20,11 +20,11 @@ use flamelake_readings::topic::{
     keep_library_frames, profile_kind_title,
 };
 use flamelake_readings::totals::{FilteredProfileAggregates, SampleFilterOutcome};
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_runtime::query_memory::MemoryReservation;
 
 use super::sdk::{SDK_LABELS, hints_for_missing_profiles, is_node_js};
 use crate::QueryApi;
-use crate::blocking::run_blocking;
 use crate::request::Request;
 use crate::selection::{Detail, ResolvedSelection};
 

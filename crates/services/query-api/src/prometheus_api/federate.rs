@@ -12,12 +12,12 @@ use flamelake_model::selector::quote;
 use flamelake_model::{Labels, StatusError};
 use flamelake_promql::document::PlainDecimalFormatter;
 use flamelake_promql::{self as promql, EvaluationTimes, ParsedPromqlQuery, promql_execution_error};
+use flamelake_rpc::large_answers::run_blocking;
 use http::header;
 
 use super::call::{ApiError, Prometheus};
 use super::params::invalid;
 use super::source::ProfileSource;
-use crate::blocking::run_blocking;
 use crate::notices::RequestHead;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
 use crate::service::PossiblyIncompleteAnswer;

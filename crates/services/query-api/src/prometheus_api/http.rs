@@ -11,6 +11,7 @@ use flamelake_model::{ErrorCode, StatusError};
 use flamelake_promql::document::{PrometheusResponseData, json_string_literal};
 use flamelake_promql::{self as promql, EvaluationTimes, parse_promql_query};
 use flamelake_rpc::TenancyMode;
+use flamelake_rpc::large_answers::run_blocking;
 use http::header;
 use tower_http::compression::CompressionLayer;
 
@@ -21,7 +22,6 @@ use super::metrics::Metric;
 use super::params::invalid;
 use super::source::ProfileSource;
 use crate::QueryApi;
-use crate::blocking::run_blocking;
 use crate::notices::RequestHead;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
 use crate::service::PossiblyIncompleteAnswer;

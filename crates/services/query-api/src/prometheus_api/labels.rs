@@ -6,12 +6,12 @@ use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::selector::{Matcher, Selector};
 use flamelake_model::{Labels, StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_promql::{EvaluationTimes, LabelsToKeep, SampleLoadRequest, SelectorUsage, SeriesWithSamples, document};
+use flamelake_rpc::large_answers::run_blocking;
 
 use super::metrics::{FUNCTION, Metric, SelectedMetric, select};
 use super::params::{Params, selectors};
 use super::source::{ProfileSource, selection_of};
 use crate::QueryApi;
-use crate::blocking::run_blocking;
 use crate::request::Request;
 
 /// The number of time buckets into which a metadata query divides its range when it looks for the functions that have samples.

@@ -17,10 +17,10 @@ use flamelake_readings::report::{AggregatedProfileReport, BinaryWithoutSymbolsRo
 use flamelake_readings::step_costs::{CostsByTimeStep, FunctionChartOptions};
 use flamelake_readings::totals::SampleFilterOutcome;
 use flamelake_readings::weighted_tree::{CallTreeStart, IntegerCallTree, tree_to_flame_graph};
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_runtime::query_memory::MemoryReservation;
 
 use super::{CheckedReadings, ProfileReportSection, rows_left_out};
-use crate::blocking::run_blocking;
 use crate::budget::ChargedTree;
 use crate::functions::check_values;
 use crate::selection::ResolvedSelection;

@@ -13,11 +13,11 @@ use flamelake_model::selector::Selector;
 use flamelake_model::top_k::{Demand, HeaviestCallTreeNodes, HeaviestFlameGraphNodes};
 use flamelake_model::tree::{Tree, TreeView};
 use flamelake_model::{Labels, ProfileType, StatusError, label_name};
+use flamelake_rpc::large_answers::run_blocking;
 use futures::future::try_join_all;
 
 use super::top_k::WeightedSelections;
 use super::{QueryApi, Request};
-use crate::blocking::run_blocking;
 use crate::budget::ChargedTree;
 use crate::check::{CheckedTree, Checker, HeatmapInput, SeriesInput, StacktracesInput};
 use crate::tenants::TENANTS_AT_ONCE;

@@ -9,10 +9,10 @@ use flamelake_model::top_k::Treetop;
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_pprof::{FlameGraphCutoff, PprofBuilder};
 use flamelake_readings::call_graph::render_dot_graph;
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_runtime::query_memory::MemoryReservation;
 
 use super::{QueryApi, Request};
-use crate::blocking::run_blocking;
 use crate::budget::{charge_profile_cut, charge_profile_response};
 use crate::check::{CheckedPprof, StacktracesInput};
 use crate::render::{self, ProfileConsumer};

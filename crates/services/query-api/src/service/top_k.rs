@@ -7,11 +7,11 @@
 use flamelake_model::StatusError;
 use flamelake_model::query::{Query, SampleFilter, Selection, kind};
 use flamelake_model::top_k::{Demand, HeaviestCallTreeNodes, HeaviestNodesSearch, SumSet, TopKSearchOutcome};
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_runtime::query_memory::MemoryReservation;
 use futures::future::try_join_all;
 
 use super::{QueryApi, Request};
-use crate::blocking::run_blocking;
 use crate::budget::{charge_drawing, hold_until_sent, try_charge_drawing};
 
 /// The maximum number of query rounds per flame graph. Three rounds always suffice unless the data changes in the meantime.

@@ -55,7 +55,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
             "runtime", "symbols",
         ],
         "store-gateway" => &["api", "block", "config", "debuginfo", "model", "object-storage", "query-engine", "rpc", "runtime"],
-        "querier" => &["api", "catalog", "config", "model", "pprof", "runtime"],
+        "querier" => &["api", "catalog", "config", "model", "pprof", "rpc", "runtime"],
         "compactor" => &[
             "api", "block", "catalog", "config", "model", "object-storage", "query-engine", "readings", "rpc", "runtime", "symbols",
             "wire",

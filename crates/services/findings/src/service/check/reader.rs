@@ -22,11 +22,11 @@ use flamelake_readings::function_table::FunctionCostTable;
 use flamelake_readings::kind::is_preferred_over_duplicate;
 use flamelake_readings::reading::{AggregatedProfileValue, ProfileAggregationParams, ProfileAggregator, TimeSteps};
 use flamelake_readings::report::SourceLineCost;
+use flamelake_rpc::large_answers::run_blocking;
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 
 use super::requests::Prometheus;
-use crate::blocking::run_blocking;
 use crate::client::SharedClient;
 use crate::scope::oldest_ms;
 

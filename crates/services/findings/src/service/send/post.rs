@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use flamelake_outgoing::{HttpClientCertificates, HttpOptions};
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_runtime::format_error_chain;
 use jiff::fmt::rfc2822;
 use reqwest::header::RETRY_AFTER;
@@ -11,7 +12,6 @@ use serde_json::Value;
 
 use super::receiver::{ALERTS_PATH, Address, Credentials, Format, ends_with, read_file};
 use super::row::{shorten, to_one_line};
-use crate::blocking::run_blocking;
 use crate::client::{SharedClient, TIMEOUT};
 use crate::service::FindingsService;
 

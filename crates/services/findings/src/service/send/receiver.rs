@@ -5,10 +5,10 @@ use std::path::Path;
 
 use flamelake_config::{Limits, ReceiverConfig, read_text};
 use flamelake_model::TenantId;
+use flamelake_rpc::large_answers::run_blocking;
 use reqwest::Url;
 
 use super::wishes::Wishes;
-use crate::blocking::run_blocking;
 use crate::config::parse_url;
 use crate::error::FindingsConfigError;
 use crate::service::FindingsService;

@@ -9,13 +9,13 @@ use flamelake_detection::incident::HISTORY;
 use flamelake_detection::watch::TimeSpan;
 use flamelake_model::label_meaning::WellKnownLabelKind::Namespace;
 use flamelake_model::{MINUTE_MS, StatusError, TenantId, TenantLife};
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_wire::alerts::{AlertExplanation, AlertReceipt, PostedAlert};
 use flamelake_wire::moment::parse_time_to_unix_ms;
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 use super::directory::{Directory, find_label};
-use crate::blocking::run_blocking;
 use crate::scope::is_watched;
 use crate::service::FindingsService;
 use crate::service::keep::coincidence::Explanation;

@@ -7,6 +7,7 @@ use axum::{Extension, Json, Router};
 use flamelake_detection::finding::{Dismissal, Finding, FindingKind, FindingList, FindingState, ReleasesResponse};
 use flamelake_detection::watch::TimeSpan;
 use flamelake_model::{DAY_MS, StatusError, TenantId};
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_rpc::{CallerName, HttpError, RequestTenants, TenancyMode};
 use flamelake_wire::alerts::{AlertExplanation, AlertGroup, AlertReceipt, ExplanationParameters};
 use flamelake_wire::moment::{parse_duration_ms, parse_time_to_unix_ms};
@@ -16,7 +17,6 @@ use http::HeaderMap;
 
 use super::answers::FindingFilter;
 use super::joined::ListedTenants;
-use crate::blocking::run_blocking;
 use crate::service::FindingsService;
 
 const LIMIT_DEFAULT: usize = 100;

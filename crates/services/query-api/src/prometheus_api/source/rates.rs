@@ -15,10 +15,10 @@ use flamelake_promql::{
     DurationMsDisplay, PointRepresentation, SampleLoadRequest, SeriesWithSamples, TimedValue, check_sample_limit,
 };
 use flamelake_readings::reading::{ProcessPushHistory, ProfilingPeriod, RateWindows, TimeBucketWeights};
+use flamelake_rpc::large_answers::run_blocking;
 
 use super::pushes::Pushes;
 use super::{ProfileSource, selection_of};
-use crate::blocking::run_blocking;
 use crate::prometheus_api::metrics::SelectedMetric;
 
 /// If a `rate` query's time range is at most this long, each pushed profile is read individually. For longer ranges, profiles are summed

@@ -13,10 +13,10 @@ use flamelake_promql::{
     LabelsToKeep, ObservedTimestamps, PointRepresentation, SampleLoadRequest, SeriesWithSamples, TimedValue,
     check_sample_limit,
 };
+use flamelake_rpc::large_answers::run_blocking;
 
 use super::ProfileSource;
 use super::pushes::Pushes;
-use crate::blocking::run_blocking;
 use crate::prometheus_api::metrics::{FUNCTION, SelectedMetric};
 
 impl ProfileSource<'_> {

@@ -5,9 +5,9 @@ use flamelake_detection::waste::{CpuWaste, REPORTABLE_WASTED_CORES_MIN, find_cpu
 use flamelake_detection::watch::{MeasuredResource, ProfileSelection};
 use flamelake_model::{HOUR_MS, StatusError};
 use flamelake_readings::amount::format_aggregated_value;
+use flamelake_rpc::large_answers::run_blocking;
 
 use super::{Inspection, began_within, to_scope};
-use crate::blocking::run_blocking;
 use crate::service::check::reader::ProfiledFleet;
 use crate::service::keep::verdict::Verdict;
 

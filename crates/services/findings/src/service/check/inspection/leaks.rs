@@ -7,9 +7,9 @@ use flamelake_detection::watch::{
 };
 use flamelake_model::{HOUR_MS, StatusError};
 use flamelake_readings::amount::format_count_with_noun;
+use flamelake_rpc::large_answers::run_blocking;
 
 use super::{Inspection, began_within, to_scope};
-use crate::blocking::run_blocking;
 use crate::service::check::reader::ProfiledFleet;
 use crate::service::keep::document::service_key;
 use crate::service::keep::verdict::Verdict;
