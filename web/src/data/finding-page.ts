@@ -18,7 +18,7 @@ export interface NamedFinding {
   priceNote: string;
 }
 
-/** The most that the server lists, because one finding can explain many incidents. */
+/** One finding can explain many incidents. */
 const LIMIT = '2000';
 
 async function readStored(id: string, service: string, call: Call): Promise<NamedFinding> {

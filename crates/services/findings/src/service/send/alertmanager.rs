@@ -212,8 +212,8 @@ impl Alert {
         let mut alert = json!({
             "labels": labels,
             "annotations": {"summary": self.row.line},
-            "startsAt": format_time(self.starts_ms.min(now_ms).min(ends_ms)),
-            "endsAt": format_time(ends_ms),
+            "startsAt": format_rfc_3339(self.starts_ms.min(now_ms).min(ends_ms)),
+            "endsAt": format_rfc_3339(ends_ms),
         });
         if let Some(details) = &self.row.details {
             alert["annotations"]["description"] = details.as_str().into();
@@ -223,8 +223,4 @@ impl Alert {
         }
         alert
     }
-}
-
-fn format_time(unix_ms: i64) -> String {
-    format_rfc_3339(unix_ms)
 }
