@@ -71,6 +71,7 @@ function resultOf(values: [number, number], rest: Partial<Comparison>): Comparis
   ];
   return {
     asked,
+    headline: '',
     summary: '',
     sides,
     value_unit: 'cores',

@@ -19,7 +19,7 @@ const scope = (labels: string, start: number, end: number): Scope =>
 function findingWith(fields: Partial<Finding>, evidence: Partial<Finding['evidence']> = {}): Finding {
   const usual = { id: 'a', kind: 'incident', state: 'open', service: 'web', function: 'loop', profile_type: 'cpu' };
   const sides = { baseline: scope('', 1000, 2000), candidate: scope('', 2000, 3000), timeline: null };
-  return { ...usual, since_ms: 2000, evidence: { ...sides, ...evidence }, ...fields } as Finding;
+  return { ...usual, since_ms: 2000, is_onset_known: true, evidence: { ...sides, ...evidence }, ...fields } as Finding;
 }
 
 test('a computed incident is left out only if a finding of that time has its tenant, service and function', () => {

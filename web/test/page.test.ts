@@ -281,6 +281,7 @@ describe('what changed', () => {
   ];
   const found = {
     asked,
+    headline: '',
     summary: '',
     sides,
     value_unit: 'cores',

@@ -14,7 +14,6 @@ use flamelake_api::querier::v1::{
 };
 use flamelake_api::types::v1::{
     LabelNamesRequest, LabelNamesResponse, LabelValuesRequest, LabelValuesResponse, Labels, StackTraceSelector,
-    TimeSeriesAggregationType,
 };
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{HOUR_MS, label_name};

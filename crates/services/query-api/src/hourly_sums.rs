@@ -11,8 +11,7 @@ use flamelake_model::hourly::{HourlySumsBlock, start_of_hour};
 use flamelake_model::query::Selection;
 use flamelake_model::selector::Selector;
 use flamelake_model::{HOUR_MS, StatusError, TimeRange, TimestampMs, label_name};
-
-use crate::range_cut::format_time;
+use flamelake_wire::moment::format_rfc_3339;
 
 /// The maximum number of labels that a notice lists, and the maximum length of each name. The notice must stay short, because it is also
 /// sent as a header.
@@ -89,7 +88,7 @@ impl HourlySums {
         if (*first_start, *first_end) != (*second_start, *second_end) && (first == second || shares_hour && !is_left) {
             return Err(StatusError::invalid_argument(format!(
                 "cannot compare the two time ranges: both include the hour that starts at {}, and data this old is stored as one sum per hour, which cannot be split. Choose ranges that do not share an hour",
-                format_time(second.0)
+                format_rfc_3339(second.0)
             )));
         }
         if shares_hour && is_left {
@@ -104,7 +103,7 @@ impl HourlySums {
         // As in `widen`, a range that ends exactly on the hour does not include the hour that begins there.
         let blocks = Vec::from_iter(self.during(start, end.saturating_sub(1).max(start)));
         let border = self.0.iter().map(|block| block.whole_hours().1 + 1).max().filter(|_| !blocks.is_empty())?;
-        let mut text = format!("Before {}, profiles are stored as sums of whole hours", format_time(border));
+        let mut text = format!("Before {}, profiles are stored as sums of whole hours", format_rfc_3339(border));
         if !reads_hourly_sums(selector) {
             return Some(text + ". This query needs single profiles, so it leaves the sums out.");
         }

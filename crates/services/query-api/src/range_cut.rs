@@ -28,11 +28,6 @@ fn subtract(now: TimestampMs, age: Duration) -> i64 {
     now.0.saturating_sub(i64::try_from(age.as_millis()).unwrap_or(i64::MAX))
 }
 
-/// Writes a time in UTC, to the second.
-pub(crate) fn format_time(ms: i64) -> String {
-    format_rfc_3339(ms)
-}
-
 impl RangeCut {
     /// Checks whether the look-back limit or the retention shortens a query's range.
     ///
@@ -79,7 +74,7 @@ impl fmt::Display for RangeCut {
         let limit = format_duration(self.lookback);
         let oldest = subtract(self.now, self.lookback);
         let result = if self.end < oldest { "the whole range is older" } else { "the range was cut there" };
-        let oldest = format_time(oldest);
+        let oldest = format_rfc_3339(oldest);
         if let Some(tenant) = &self.tenant {
             if self.other_tenants > 0 {
                 write!(f, "The range of {} tenants was cut, each by its own limits. ", self.other_tenants + 1)?;

@@ -21,8 +21,7 @@ const ATTEMPTS_MAX: u32 = 5;
 /// The results of the latest backups, as they are stored in the bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupStatus {
-    /// A summary of all destinations and tenants: the oldest of their last successes, and the newest of their failures. Flamelake 0.3.0
-    /// reads and writes only these two times.
+    /// A summary of all destinations and tenants: the oldest of their last successes, and the newest of their failures.
     #[serde(flatten)]
     pub worst: LastBackupTimes,
     /// The results by backup destination, and then by tenant.

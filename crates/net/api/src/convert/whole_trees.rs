@@ -113,7 +113,7 @@ mod tests {
 
     use super::*;
 
-    /// The lists of the message as `query.proto` declares them, and as release 0.4.0 reads and writes them.
+    /// The lists of the message as `query.proto` declares them.
     #[derive(Clone, PartialEq, prost::Message)]
     struct Declared {
         #[prost(bytes = "vec", tag = "2")]

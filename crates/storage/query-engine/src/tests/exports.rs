@@ -82,7 +82,7 @@ fn expected(top_k: &HeaviestCallTreeNodes<1>) -> FlameGraphCutoff {
 }
 
 proptest! {
-    /// The first `old` sources ignore the list of kept call paths, as cluster members that run an earlier release do.
+    /// The first `old` sources ignore the list of kept call paths, which the protocol allows.
     #[test]
     fn stacks_that_sources_have_cut_give_the_truncated_profile(
         stacks in any_stacks(1..4_i64), max_nodes in 1..30_usize, old in 0..3_usize, has_site in any::<bool>(),

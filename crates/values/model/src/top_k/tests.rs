@@ -491,7 +491,7 @@ fn whole_trees_are_sent_if_they_fit_and_are_merged_only_if_all_nodes_are_demande
     assert_eq!(sizes(&sparse, Demand::for_first_round(9), 1 << 20, known), Some(vec![sparse.len(); 3]));
 }
 
-/// Members that run release 0.3.0 must be able to decode a call trie, and must compute the same id for it.
+/// Members of the release before must be able to decode a call trie, and must compute the same id for it.
 #[test]
 fn the_encoding_of_a_call_trie_does_not_change() {
     let trie = CallTrie::from_preorder(vec![0, 0, 1, 1, 0], vec![9, 0, 1, 0, 1], "ab".to_owned(), vec![1, 2]).unwrap();

@@ -124,9 +124,8 @@ mod tests {
     #[test]
     fn only_a_start_after_an_earlier_check_is_a_gap() {
         let checked_at = |until_ms: i64, listening_since_ms| {
-            let mut document = FindingsDocument::default();
-            document.incident_check = Some(IncidentCheck { until_ms, listening_since_ms, ..IncidentCheck::default() });
-            document
+            let incident_check = Some(IncidentCheck { until_ms, listening_since_ms, ..IncidentCheck::default() });
+            FindingsDocument { incident_check, ..FindingsDocument::default() }
         };
         assert_eq!(find_listening_start_ms(&FindingsDocument::default(), NOW_MS), None);
         assert_eq!(find_listening_start_ms(&checked_at(0, Some(5)), NOW_MS), Some(NOW_MS));

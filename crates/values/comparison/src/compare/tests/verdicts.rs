@@ -7,7 +7,6 @@ use rand::rngs::StdRng;
 use super::OPTIONS;
 use super::fleet::{SimulatedFleet, compare_fleets, normal};
 use crate::compare::*;
-use crate::verdict::ReleaseVerdict;
 
 const NAMES: [&str; 3] = ["parse", "encode", "log"];
 const SAME_LOAD: ProfileComparisonOptions = ProfileComparisonOptions { same_load: true, ..OPTIONS };
