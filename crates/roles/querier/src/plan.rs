@@ -13,10 +13,10 @@ use async_trait::async_trait;
 use flamelake_api::roles::{IngesterQuery, StoreGatewayQuery, WalFlushWatermark};
 use flamelake_catalog::{BlockMeta, CatalogState, CatalogStore, PartitionList, ServiceNamesInSelector, Ulid};
 use flamelake_model::hourly::HourlySumsBlock as _;
-use flamelake_model::query::{Kind, PartialAnswer, PartialResult, Query, QueryStats, Reads, Selection, TimeSpan};
+use flamelake_model::query::{Kind, PartialAnswer, PartialResult, Query, QueryStats, Reads, Selection};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_model::{StatusError, TenantId, TimestampNs, label_name};
+use flamelake_model::{StatusError, TenantId, TimeRange, TimestampNs, label_name};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 
 use crate::marked::MarkedIngesters;
@@ -121,9 +121,9 @@ impl Plan {
                 None => block.partitions.iter().any(|part| !part.profile_types.is_empty()),
             });
             let spans = with_data.map(|(_, block)| {
-                Some(TimeSpan { min: TimestampNs(block.min_time_ns), max: TimestampNs(block.max_time_ns) })
+                Some(TimeRange::covering(TimestampNs(block.min_time_ns), TimestampNs(block.max_time_ns)))
             });
-            let result = PartialResult::TimeSpan(spans.fold(None, TimeSpan::covering_both));
+            let result = PartialResult::TimeSpan(spans.fold(None, TimeRange::covering_both));
             catalog_answer = Some(PartialAnswer { result, stats: QueryStats::default() });
         } else {
             for (ulid, block) in may_match {
@@ -325,7 +325,7 @@ impl<'a> BlockFilter<'a> {
 mod tests {
     use flamelake_model::query::kind;
     use flamelake_model::query::{ExemplarKind, SampleFilter};
-    use flamelake_model::{ErrorCode, TimeRange, TimestampMs};
+    use flamelake_model::{ErrorCode, TimestampMs};
 
     use super::*;
 

@@ -34,7 +34,7 @@ pub(crate) async fn is_silent(fan_out: &FanOut, query: &ProfileAbsenceQuery) -> 
     let answer = ingesters.query(&plan.ingesters, &marked, &RequestView::default()).await?;
     let PartialResult::TimeSpan(span) = answer.result else { return Ok(false) };
     let is_complete = answer.stats.excluded.is_empty() && answer.stats.ring_epoch <= epoch;
-    Ok(is_complete && span.is_none_or(|span| !range.overlaps(span.min, span.max)))
+    Ok(is_complete && span.is_none_or(|span| !range.intersects(span)))
 }
 
 #[cfg(test)]

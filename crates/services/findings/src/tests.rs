@@ -29,7 +29,6 @@ use flamelake_config::{ConfigValueType, Limits, Secret};
 use flamelake_detection::finding::{
     Dismissal, Ending, Finding, FindingKind, FindingState, Release, ReleaseVerdict, TroubleKind,
 };
-use flamelake_detection::watch::TimeSpan;
 use flamelake_model::coverage::Coverage;
 use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::query::{PartialResult, Query, Selection};
@@ -479,6 +478,6 @@ async fn mistakes_are_named() {
     let world = World::new();
     let findings = world.start("", true);
     findings.refreshing.lock().insert(world.tenant.clone());
-    let error = findings.refresh(&world.tenant, None, TimeSpan::new(0, NOW_MS)).await.unwrap_err();
+    let error = findings.refresh(&world.tenant, None, TimeRange::half_open(0, NOW_MS)).await.unwrap_err();
     assert!(error.message.contains("already running"), "{error}");
 }

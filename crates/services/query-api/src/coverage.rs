@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use flamelake_model::coverage::Coverage;
 use flamelake_model::process::SampleLabelNamesByService;
-use flamelake_model::query::{Query, SampleFilter, Selection, TimeSpan, kind};
+use flamelake_model::query::{Query, SampleFilter, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::sender::SenderKind;
 use flamelake_model::{DAY_MS, ErrorCode, ProfileId, StatusError, TimeRange, TimestampMs, label_name};
@@ -124,8 +124,8 @@ impl QueryApi {
 
         // The catalog knows when the tenant's data begins, but not who has sent it.
         let any_sender = select(start_ms.saturating_sub(DAY_MS), selection.range.end().0, Selector::all());
-        let data: Option<TimeSpan> = self.execute(request, Query::new(any_sender, kind::TimeSpan)).await?;
-        let begin_ms = data.map_or(first_ms, |data| data.min.to_ms().0).clamp(start_ms, first_ms);
+        let data: Option<TimeRange> = self.execute(request, Query::new(any_sender, kind::TimeSpan)).await?;
+        let begin_ms = data.map_or(first_ms, |data| data.from_ms).clamp(start_ms, first_ms);
         let marked = Selector::all().with_equal(label_name::MACHINE_PROFILER_LABEL, "true");
         // A day of a large cluster has many series, and its last seconds usually have the answer.
         for reach_ms in [REPORT_INTERVAL_MS, DAY_MS] {

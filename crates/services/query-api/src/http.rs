@@ -150,15 +150,22 @@ impl Params {
         given.and_then(|text| text.parse().ok()).unwrap_or(0)
     }
 
-    fn range(&self, names: [&str; 2], length_ms: i64, now: TimestampMs) -> Result<TimeRange, StatusError> {
+    fn range(
+        &self,
+        names: [&str; 2],
+        length_ms: i64,
+        now: TimestampMs,
+    ) -> Result<(TimestampMs, TimestampMs), StatusError> {
         parse_range(names.map(|name| (name, self.get(name))), length_ms, now)
     }
 }
 
-type TimeRange = (TimestampMs, TimestampMs);
-
 /// Parses a time range from two pairs of parameter name and value. The end defaults to now, and the start to `length_ms` before the end.
-fn parse_range([from, until]: [(&str, &str); 2], length_ms: i64, now: TimestampMs) -> Result<TimeRange, StatusError> {
+fn parse_range(
+    [from, until]: [(&str, &str); 2],
+    length_ms: i64,
+    now: TimestampMs,
+) -> Result<(TimestampMs, TimestampMs), StatusError> {
     let parse = |(name, text): (&str, &str), default: TimestampMs| match text.trim() {
         "" => Ok(default),
         _ => time::parse(name, text, now),

@@ -7,9 +7,8 @@ use flamelake_api::querier::v1;
 use flamelake_api::roles::StacktraceMerger;
 use flamelake_api::types::v1 as types;
 use flamelake_api::{FastEncodingDiffResponse, FastEncodingStacktracesResponse};
-use flamelake_model::query::TimeSpan;
 use flamelake_model::query::kind::GoPgoOptions;
-use flamelake_model::{StatusError, TenantId};
+use flamelake_model::{StatusError, TenantId, TimeRange};
 use flamelake_rpc::{MethodIdempotence, RequestContext, ResponseWithHeaders, RpcRouter};
 use http::{HeaderName, HeaderValue};
 
@@ -286,10 +285,10 @@ async fn profile_stats(
     request: &Request,
     _message: types::GetProfileStatsRequest,
 ) -> Result<types::GetProfileStatsResponse, StatusError> {
-    let stats = |span: TimeSpan| types::GetProfileStatsResponse {
+    let stats = |span: TimeRange| types::GetProfileStatsResponse {
         data_ingested: true,
-        oldest_profile_time: span.min.to_ms().0,
-        newest_profile_time: span.max.to_ms().0,
+        oldest_profile_time: span.start().0,
+        newest_profile_time: span.end().0,
     };
     Ok(api.time_span(request).await?.map(stats).unwrap_or_default())
 }

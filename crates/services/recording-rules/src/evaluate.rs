@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use flamelake_api::roles::{ProfileTotalsQuery, ProfileTotalsReader, SeriesGroupAggregate};
 use flamelake_model::recording_rule::RecordingRuleQuery;
-use flamelake_model::{ErrorCode, Label, PossiblyIncompleteAnswer, StatusError, TenantId};
+use flamelake_model::{ErrorCode, Label, PossiblyIncompleteAnswer, StatusError, TenantId, TimeRange};
 use flamelake_runtime::clock::SharedClock;
 use futures::{StreamExt as _, stream};
 
 use crate::rule::Rule;
-use crate::window::{RuleOutcome, Series, Window, WindowSpan};
+use crate::window::{RuleOutcome, Series, Window};
 
 /// The number of a tenant's rules that are evaluated concurrently.
 const RULES_AT_ONCE: usize = 4;
@@ -51,7 +51,7 @@ impl Evaluator {
         &self,
         tenant: &TenantId,
         rules: Vec<Rule>,
-        span: WindowSpan,
+        span: TimeRange,
         retries: &mut RetryState,
     ) -> Result<Window, StatusError> {
         let accept_gaps = retries.attempts + 1 >= ATTEMPTS_MAX;
@@ -79,9 +79,8 @@ impl Evaluator {
             }
         }
         *retries = RetryState { attempts: 0, given_up };
-        let WindowSpan { start_ms, end_ms } = span;
         let rules = fail_duplicates(outcomes);
-        Ok(Window { start_ms, end_ms, rules, ended: Vec::new() })
+        Ok(Window { start_ms: span.from_ms - 1, end_ms: span.end().0, rules, ended: Vec::new() })
     }
 
     /// Evaluates one rule for one time window. A transient failure is returned as an error, and a permanent one as a failed `RuleOutcome`.
@@ -90,7 +89,7 @@ impl Evaluator {
         &self,
         tenant: &TenantId,
         rule: &Rule,
-        span: WindowSpan,
+        span: TimeRange,
         accept_gaps: bool,
     ) -> Result<RuleOutcome, StatusError> {
         let groups = tokio::select! {
@@ -128,7 +127,7 @@ impl Evaluator {
         &self,
         tenant: &TenantId,
         rule: &Rule,
-        span: WindowSpan,
+        span: TimeRange,
         accept_gaps: bool,
     ) -> Result<Vec<SeriesGroupAggregate>, StatusError> {
         let RecordingRuleQuery { profile_type, selector, value } =
@@ -140,8 +139,8 @@ impl Evaluator {
             function: rule.spec.function.clone(),
             group_by: rule.spec.group_by.clone(),
             value,
-            start_ms: span.start_ms,
-            end_ms: span.end_ms,
+            start_ms: span.from_ms - 1,
+            end_ms: span.end().0,
         };
         let PossiblyIncompleteAnswer { value, excluded } = self.querier.window_totals(query).await?;
         if !excluded.is_empty() {

@@ -250,13 +250,13 @@ impl Ruler {
                 return Ok(self.pause_until(ms));
             }
         };
-        self.unsent.lock().insert(tenant.clone(), span.end_ms);
+        self.unsent.lock().insert(tenant.clone(), span.end().0);
         if skipped_ms > 0 && !delivered.may_be_behind {
             let windows = skipped_ms / self.schedule.interval_ms;
             self.metrics.skipped_windows.inc_by(u64::try_from(windows).unwrap_or_default());
             warn!(%tenant, windows, "the metrics of recording rules will have a gap: evaluation fell too far behind, so the oldest intervals are skipped. To catch up after longer outages in future, raise recording-rules.catch-up");
         }
-        let due: Vec<Rule> = rules.into_values().filter(|rule| rule.created_at_ms < span.end_ms).collect();
+        let due: Vec<Rule> = rules.into_values().filter(|rule| rule.created_at_ms < span.end().0).collect();
         let window = {
             let _turn = self.turns.acquire().await;
             self.evaluator

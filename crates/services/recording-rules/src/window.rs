@@ -3,14 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use flamelake_model::TimeRange;
 use serde::{Deserialize, Serialize};
-
-/// The time range `(start_ms, end_ms]`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct WindowSpan {
-    pub(crate) start_ms: i64,
-    pub(crate) end_ms: i64,
-}
 
 /// The labels of a series, including the metric name, sorted by name.
 pub(crate) type Labels = BTreeMap<String, String>;
@@ -18,7 +12,7 @@ pub(crate) type Labels = BTreeMap<String, String>;
 /// The series that have not been marked as stale, each with the id of the rule that writes it.
 pub(crate) type OpenSeries = BTreeMap<Labels, String>;
 
-/// The results of all of a tenant's rules for one time window, in their stored form.
+/// The results of all of a tenant's rules for the time window `(start_ms, end_ms]`, in their stored form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Window {
     pub(crate) start_ms: i64,
@@ -96,7 +90,7 @@ pub(crate) struct Schedule {
 pub(crate) enum NextStep {
     /// Evaluate the time window `span` now. The `skipped_ms` milliseconds before it are skipped, because they are older than
     /// `recording-rules.catch-up`.
-    Due { span: WindowSpan, skipped_ms: i64 },
+    Due { span: TimeRange, skipped_ms: i64 },
     /// Wait until the Unix time `ms`, when the window that ends at `end_ms` is due.
     At { ms: i64, end_ms: i64 },
 }
@@ -119,7 +113,7 @@ impl Schedule {
         if end_ms > horizon {
             return NextStep::At { ms: end_ms.saturating_add(self.delay_ms), end_ms };
         }
-        NextStep::Due { span: WindowSpan { start_ms, end_ms }, skipped_ms: start_ms - wanted }
+        NextStep::Due { span: TimeRange::half_open(start_ms + 1, end_ms + 1), skipped_ms: start_ms - wanted }
     }
 
     /// Whether a time window that ended at `end_ms` is recent enough to be evaluated or sent, according to `recording-rules.catch-up`.
@@ -148,7 +142,7 @@ mod tests {
     }
 
     fn due(start: i64, end: i64, skipped: i64) -> NextStep {
-        let span = WindowSpan { start_ms: start * MINUTE, end_ms: end * MINUTE };
+        let span = TimeRange::half_open(start * MINUTE + 1, end * MINUTE + 1);
         NextStep::Due { span, skipped_ms: skipped * MINUTE }
     }
 

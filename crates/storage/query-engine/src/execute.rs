@@ -2,7 +2,8 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
-use flamelake_model::query::{Kind, PartialAnswer, Query, QueryStats, TimeSpan};
+use flamelake_model::TimeRange;
+use flamelake_model::query::{Kind, PartialAnswer, Query, QueryStats};
 use flamelake_runtime::boxed;
 
 use crate::id_filter::IdFilteredSource;
@@ -61,10 +62,10 @@ pub async fn execute_query_in_context(
 }
 
 /// Computes the time span from the partitions' metadata, without reading any series.
-fn time_span(source: &dyn ProfileSource, query: &Query) -> Option<TimeSpan> {
+fn time_span(source: &dyn ProfileSource, query: &Query) -> Option<TimeRange> {
     let filter = SeriesFilter::for_labels(query);
     let spans = source.partitions().into_iter().filter(|partition| filter.may_match_partition(partition));
     spans
-        .map(|partition| Some(TimeSpan { min: partition.min_time, max: partition.max_time }))
-        .fold(None, TimeSpan::covering_both)
+        .map(|partition| Some(TimeRange::covering(partition.min_time, partition.max_time)))
+        .fold(None, TimeRange::covering_both)
 }

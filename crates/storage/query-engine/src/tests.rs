@@ -440,7 +440,7 @@ fn time_spans_are_those_of_partitions() {
     )
     .result
     {
-        PartialResult::TimeSpan(span) => span.map(|span| (span.min.to_ms().0, span.max.to_ms().0)),
+        PartialResult::TimeSpan(span) => span.map(|span| (span.start().0, span.end().0)),
         other => panic!("unexpected result, expected time span: {other:?}"),
     };
     assert_eq!(span(&[], 1, 1_000), None);

@@ -8,9 +8,9 @@ use flamelake_comparison::compare::{
     Comparison, ComparisonParameters, ComparisonRowScope, ComparisonSideCosts, ComparisonTable, ProcessCost,
     ProfileComparisonOptions, TIME_SLICES_MAX, compare_profile_sets,
 };
-use flamelake_model::Labels;
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::{InputTreeNode, Tree};
+use flamelake_model::{Labels, TimeRange};
 use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod};
 use flamelake_testkit::recorded_runs::{read_recording, to_trees};
 use rand::rngs::StdRng;
@@ -18,7 +18,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use crate::watch::{
     MeasuredResource, ProcessCostInInterval, ProcessUsageHistory, ProfileSelection, Regression, RegressionSearch,
-    ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS,
+    ServiceUsageHistory, USAGE_HISTORY_STEP_MS,
 };
 
 const PROFILES_PER_MINUTE: usize = 4;
@@ -110,7 +110,7 @@ impl Deploy {
     }
 
     fn select_version(version: &str) -> ProfileSelection {
-        ProfileSelection::new(Selector::all().with_equal("version", version), TimeSpan::new(0, i64::MAX))
+        ProfileSelection::new(Selector::all().with_equal("version", version), TimeRange::half_open(0, i64::MAX))
     }
 
     fn compare_versions(&self) -> Comparison {
@@ -172,7 +172,7 @@ impl Deploy {
     }
 
     fn to_point(&self, cell: &[RecordedProfile]) -> ProcessCostInInterval {
-        let span = TimeSpan::new(cell[0].at_ms, cell[cell.len() - 1].at_ms + self.profile_ms());
+        let span = TimeRange::half_open(cell[0].at_ms, cell[cell.len() - 1].at_ms + self.profile_ms());
         let sum: f64 = cell.iter().map(|profile| self.sum(profile)).sum();
         ProcessCostInInterval {
             span,

@@ -23,7 +23,7 @@ pub use flamelake_comparison::judge::subject::{MeasuredResource, RateWithUnit};
 
 pub use self::fleet::{
     DeployedVersion, ProcessCostInInterval, ProcessUsageHistory, ProfileSelection, ReadCallTreeFn, ServiceUsageHistory,
-    TimeSpan, USAGE_HISTORY_STEP_MS, environment_name_from_labels,
+    USAGE_HISTORY_STEP_MS, environment_name_from_labels,
 };
 pub use self::leak::{
     HeldAmountByInterval, InsufficientHistoryError, LEAK_WINDOW_MS, LeakCandidate, LeakCandidateSnapshots,

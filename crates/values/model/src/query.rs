@@ -11,7 +11,7 @@ use std::sync::Arc;
 use self::kind::QueryKind;
 pub use self::kind::{CachedBlocks, Kind, Reads, SumDetail, TenantLabel};
 pub(crate) use self::result::Merging;
-pub use self::result::{PartialAnswer, PartialResult, QueryStats, TimeSpan};
+pub use self::result::{PartialAnswer, PartialResult, QueryStats};
 pub use crate::function_series::{
     AllFunctionsTotalSeries, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult, FunctionTimeSeries,
 };

@@ -6,12 +6,11 @@
 use bytes::{Buf as _, Bytes};
 use flamelake_model::heatmap::HeatmapDotGroup;
 use flamelake_model::query::{
-    ExemplarCandidate, Kind, PartialAnswer, PartialResult, PartialTimeSeries, PartialTimeSeriesPoint, Query,
-    QueryStats, TimeSpan,
+    ExemplarCandidate, Kind, PartialAnswer, PartialResult, PartialTimeSeries, PartialTimeSeriesPoint, Query, QueryStats,
 };
 use flamelake_model::top_k::{Demand, SentSums, SumSet, Treetop};
 use flamelake_model::tree::Tree;
-use flamelake_model::{ErrorCode, Label, Labels, ProfileId, StatusError, TimestampMs, TimestampNs};
+use flamelake_model::{ErrorCode, Label, Labels, ProfileId, StatusError, TimeRange, TimestampMs, TimestampNs};
 use prost::Message as _;
 
 use super::bytes16;
@@ -120,8 +119,8 @@ fn encode_result(result: PartialResult) -> v1::PartialResult {
             kind::Result::Heatmap(kind::Heatmap { groups: groups.into_iter().map(v1::HeatmapDots::from).collect() })
         }
         PartialResult::TimeSpan(span) => kind::Result::TimeSpan(kind::TimeSpan {
-            min_ns: span.map(|span| span.min.0),
-            max_ns: span.map(|span| span.max.0),
+            min_ns: span.map(|span| span.start_ns().0),
+            max_ns: span.map(|span| span.end_ns().0),
         }),
     };
     v1::PartialResult { result: Some(result) }
@@ -161,7 +160,7 @@ fn decode_result(result: v1::PartialResult, asked: Kind) -> Result<PartialResult
             PartialResult::Heatmap(list.groups.into_iter().map(HeatmapDotGroup::try_from).collect::<Result<_, _>>()?)
         }
         kind::Result::TimeSpan(kind::TimeSpan { min_ns, max_ns }) => PartialResult::TimeSpan(
-            min_ns.zip(max_ns).map(|(min, max)| TimeSpan { min: TimestampNs(min), max: TimestampNs(max) }),
+            min_ns.zip(max_ns).map(|(min, max)| TimeRange::covering(TimestampNs(min), TimestampNs(max))),
         ),
     })
 }

@@ -16,7 +16,7 @@ use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
 use flamelake_model::query::kind::GoPgoOptions;
 use flamelake_model::query::{
     ExemplarCandidate, ExemplarKind, Kind, PartialAnswer, PartialResult, PartialTimeSeries, PartialTimeSeriesPoint,
-    Query, QueryStats, SampleFilter, Selection, TimeSpan, kind,
+    Query, QueryStats, SampleFilter, Selection, kind,
 };
 use flamelake_model::selector::Selector;
 use flamelake_model::sender::SenderKind;
@@ -215,7 +215,7 @@ fn results() -> Vec<PartialResult> {
         PartialResult::Heatmap(vec![dots(true), dots(false)]),
         PartialResult::Coverage(coverage()),
         PartialResult::TimeSpan(None),
-        PartialResult::TimeSpan(Some(TimeSpan { min: TimestampNs(-1), max: TimestampNs(1) })),
+        PartialResult::TimeSpan(Some(TimeRange::covering(TimestampNs(-1), TimestampNs(1)))),
     ]
 }
 

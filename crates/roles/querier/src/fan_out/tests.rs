@@ -11,7 +11,7 @@ use flamelake_api::roles::{
 use flamelake_catalog::{CatalogState, Ulid};
 use flamelake_model::function_index::{FUNCTION_SEARCH_MATCHES_MAX, FunctionOccurrence, FunctionSearchResult};
 use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::query::{PartialResult, QueryStats, Selection, TimeSpan, kind};
+use flamelake_model::query::{PartialResult, QueryStats, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TimeRange, TimestampMs, TimestampNs};
 use flamelake_runtime::clock::SystemClock;
@@ -435,7 +435,7 @@ struct Head;
 impl IngesterQueryApi for Head {
     async fn query(&self, _request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let at = TimestampNs(2_000_000_000);
-        let result = PartialResult::TimeSpan(Some(TimeSpan { min: at, max: at }));
+        let result = PartialResult::TimeSpan(Some(TimeRange::covering(at, at)));
         Ok(PartialAnswer { result, stats: QueryStats::default() })
     }
 
@@ -473,7 +473,7 @@ async fn the_catalog_knows_how_old_blocks_are() {
             .await
             .unwrap();
         let PartialResult::TimeSpan(Some(span)) = answer.result else { panic!("{answer:?}") };
-        assert_eq!((span.min.0, span.max.0), (expected, 2_000_000_000), "{since}");
+        assert_eq!((span.start_ns().0, span.end().0), (expected, 2_000), "{since}");
     }
     assert!(gateways.asked().is_empty(), "no store-gateway is asked");
 }

@@ -47,7 +47,7 @@ impl IngesterQueryApi for Returned {
             return Err(StatusError::internal("broken"));
         }
         let at = flamelake_model::TimestampNs(20_000_000_000);
-        let result = PartialResult::TimeSpan(Some(flamelake_model::query::TimeSpan { min: at, max: at }));
+        let result = PartialResult::TimeSpan(Some(TimeRange::covering(at, at)));
         Ok(PartialAnswer { result, stats: QueryStats::default() })
     }
 

@@ -45,7 +45,7 @@ async fn the_history_has_each_period_of_an_incident_that_returned() {
     let findings = world.start("", true);
     let at = |minute: i64| NOW_MS + (minute - 120) * MINUTE_MS;
     let list = async |from: i64, until: i64| {
-        let filter = FindingFilter { active: Some(TimeSpan::new(at(from), at(until))), ..EVERYTHING };
+        let filter = FindingFilter { active: Some(TimeRange::half_open(at(from), at(until))), ..EVERYTHING };
         findings.list_findings(&world.tenant, filter).await.unwrap().findings
     };
     let document = world.store(&findings, &[see(2.0, at(0), at(3))]).await;

@@ -2,9 +2,9 @@
 
 use axum::body::Body;
 use flamelake_config::Limits;
-use flamelake_model::query::{Kind, PartialResult, PartialTimeSeries, PartialTimeSeriesPoint, Query, TimeSpan, kind};
+use flamelake_model::query::{Kind, PartialResult, PartialTimeSeries, PartialTimeSeriesPoint, Query, kind};
 use flamelake_model::tree::Tree;
-use flamelake_model::{TenantId, TimestampNs};
+use flamelake_model::{TenantId, TimeRange, TimestampNs};
 use flamelake_pprof::PprofBuilder;
 use http::HeaderMap;
 use http::{Request, StatusCode};
@@ -44,7 +44,7 @@ fn result(query: &Query) -> PartialResult {
         Kind::LabelNames(_) => PartialResult::Strings([format!("{}", selection.selector), "pod".to_owned()].into()),
         Kind::LabelValues(kind::LabelValues { name }) => PartialResult::Strings([format!("{name}-1")].into()),
         Kind::TimeSpan(_) => {
-            PartialResult::TimeSpan(Some(TimeSpan { min: TimestampNs(5_000_000), max: TimestampNs(9_000_000) }))
+            PartialResult::TimeSpan(Some(TimeRange::covering(TimestampNs(5_000_000), TimestampNs(9_000_000))))
         }
         Kind::Pprof(_) => PartialResult::Pprof(PprofBuilder::new().encode(None)),
         _ => query.empty_result(),
@@ -189,6 +189,6 @@ async fn stats_tell_first_and_last_profile() {
         api().begin_request(&TenantId::parse_list(tenants).unwrap(), false, crate::notices::Notices::default())
     };
     let span = api().time_span(&request("t")).await.unwrap();
-    assert_eq!(span, Some(TimeSpan { min: TimestampNs(5_000_000), max: TimestampNs(9_000_000) }));
+    assert_eq!(span, Some(TimeRange::covering(TimestampNs(5_000_000), TimestampNs(9_000_000))));
     assert_eq!(api().time_span(&request("a|b")).await.unwrap(), span);
 }

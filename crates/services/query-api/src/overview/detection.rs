@@ -11,9 +11,8 @@ use flamelake_detection::incident::suspicion::{History, Suspicion};
 use flamelake_detection::incident::verdict::Verdict;
 use flamelake_detection::incident::work::MainKind;
 use flamelake_detection::incident::{DAILY_SHIFT, DAYS_AGO};
-use flamelake_detection::watch::TimeSpan;
 use flamelake_model::label_meaning::OUT_OF_MEMORY_LABEL;
-use flamelake_model::{DAY_MS, MINUTE_MS, StatusError};
+use flamelake_model::{DAY_MS, MINUTE_MS, StatusError, TimeRange};
 use flamelake_readings::reading::QueryResultCaveat;
 use flamelake_readings::topic::{ProfileCategory, is_lock_wait_measurement};
 use flamelake_rpc::large_answers::run_blocking;
@@ -166,7 +165,7 @@ impl<'a> Look<'a, '_> {
     ) -> Result<(History, Vec<Suspicion>), StatusError> {
         let list = |history: History| run_blocking(move || (history.list_suspicions(), history));
         let reach_ms = DAILY_SHIFT as i64 * MINUTE_MS;
-        let around = TimeSpan::new(-reach_ms, reach_ms).shifted(today.span.until_ms);
+        let around = TimeRange::half_open(-reach_ms, reach_ms).shifted(today.span.until_ms);
         let (mut suspicions, mut history) = list(History { today, days: Vec::new(), lasting: self.lasting }).await?;
         let has_risen_today = !suspicions.is_empty();
         for days in [&DAYS_AGO[..1], &DAYS_AGO[1..]] {
@@ -213,7 +212,7 @@ impl<'a> Look<'a, '_> {
     }
 
     /// Reads the heaps that a profiler has sent when its process ran out of memory.
-    async fn read_last_heaps(&self, span: TimeSpan) -> Result<Option<Grid>, StatusError> {
+    async fn read_last_heaps(&self, span: TimeRange) -> Result<Option<Grid>, StatusError> {
         let (name, value) = OUT_OF_MEMORY_LABEL;
         let Some(kind) = self.find_heap() else { return Ok(None) };
         let grid = kind.with_label(name, value).read_grid(self.moment(), span).await?;
@@ -242,7 +241,7 @@ impl<'a> Look<'a, '_> {
     async fn read_days(
         &self,
         kind: &KindProfiles<'_>,
-        span: TimeSpan,
+        span: TimeRange,
         days_ago: &[i64],
     ) -> Result<Vec<Grid>, StatusError> {
         let mut days = Vec::new();

@@ -8,12 +8,11 @@ use flamelake_detection::incident::grid::{Grid, Measure, PodId, PodLabels, Stret
 use flamelake_detection::incident::record::Record;
 use flamelake_detection::incident::stacks::StretchStacks;
 use flamelake_detection::incident::watch_list::WatchList;
-use flamelake_detection::watch::TimeSpan;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult};
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::sender::SenderKind;
 use flamelake_model::stack_filter::FrameGranularity;
-use flamelake_model::{Labels, MINUTE_MS, StatusError, label_name};
+use flamelake_model::{Labels, MINUTE_MS, StatusError, TimeRange, label_name};
 use flamelake_readings::reading::TimeSteps;
 use flamelake_readings::topic::ProfileCategory;
 use flamelake_rpc::large_answers::run_blocking;
@@ -25,9 +24,9 @@ use crate::request::{KnownSenders, Request};
 use crate::selection::ResolvedSelection;
 
 /// Returns the whole minutes that are read to judge the moment `until_ms`.
-pub(super) fn choose_history(until_ms: i64) -> TimeSpan {
+pub(super) fn choose_history(until_ms: i64) -> TimeRange {
     let end_ms = until_ms - until_ms.rem_euclid(MINUTE_MS);
-    TimeSpan::new(end_ms - HISTORY as i64 * MINUTE_MS, end_ms)
+    TimeRange::half_open(end_ms - HISTORY as i64 * MINUTE_MS, end_ms)
 }
 
 /// The moment that is judged, with what has been read for it.
@@ -75,11 +74,11 @@ impl KindProfiles<'_> {
     }
 
     /// Returns the totals of each pod in the whole minutes of `span`, as far as the look-back limit allows.
-    pub(super) async fn read_grid(&self, moment: Moment<'_>, span: TimeSpan) -> Result<Option<Grid>, StatusError> {
+    pub(super) async fn read_grid(&self, moment: Moment<'_>, span: TimeRange) -> Result<Option<Grid>, StatusError> {
         // The limit moves on while the queries run, so the grid keeps a minute's distance from it.
         let mut minutes = (span.from_ms..span.until_ms).step_by(MINUTE_MS as usize);
         let Some(from_ms) = minutes.find(|from_ms| self.can_read(*from_ms - MINUTE_MS)) else { return Ok(None) };
-        let span = TimeSpan { from_ms, ..span };
+        let span = TimeRange { from_ms, ..span };
         let key = self.to_record_key(moment, span);
         let plan = moment.records.plan(&key, span);
         let known = moment.records.take(&key);
@@ -109,7 +108,7 @@ impl KindProfiles<'_> {
         Ok(grid)
     }
 
-    fn to_record_key(&self, moment: Moment<'_>, span: TimeSpan) -> RecordKey {
+    fn to_record_key(&self, moment: Moment<'_>, span: TimeRange) -> RecordKey {
         let profiles = (self.kind.name.clone(), self.selection.selector.to_string());
         RecordKey { profiles, age_ms: choose_history(moment.until_ms).until_ms - span.until_ms }
     }
@@ -117,7 +116,7 @@ impl KindProfiles<'_> {
     async fn read_record(
         &self,
         moment: Moment<'_>,
-        span: TimeSpan,
+        span: TimeRange,
         senders: Option<Arc<KnownSenders>>,
     ) -> Result<Option<KeptRecord>, StatusError> {
         let had_machines = senders.as_ref().is_some_and(|senders| senders.has_machines);
@@ -173,7 +172,7 @@ impl KindProfiles<'_> {
     ) -> Result<BTreeSet<String>, StatusError> {
         // Memory is judged by its growth, and not by its level.
         let recent = grid.find_recent_time(minutes).filter(|_| !grid.is_state && !functions.is_empty());
-        let Some(TimeSpan { from_ms, .. }) = recent else { return Ok(functions.clone()) };
+        let Some(TimeRange { from_ms, .. }) = recent else { return Ok(functions.clone()) };
         let key = self.to_record_key(moment, grid.span);
         let Some(kept) = moment.records.take(&key) else { return Ok(functions.clone()) };
         let kept = Box::pin(self.read_shares(kept, functions, from_ms)).await?;

@@ -10,9 +10,8 @@ use flamelake_detection::incident::ranking::rank_verdicts;
 use flamelake_detection::incident::sentence::join_names;
 use flamelake_detection::incident::verdict::{Symptom, Verdict};
 use flamelake_detection::overview::FirstLead;
-use flamelake_detection::watch::TimeSpan;
 use flamelake_model::query::{Query, kind};
-use flamelake_model::{Labels, StatusError};
+use flamelake_model::{Labels, StatusError, TimeRange};
 
 use super::leads::Evidence;
 use super::source::KindProfiles;
@@ -44,11 +43,11 @@ pub(super) async fn write_finding(
     verdict: &Verdict,
 ) -> Result<Finding, StatusError> {
     let evidence = Evidence::find(kinds, verdict)?;
-    let chart = TimeSpan::new(verdict.chart.from_ms, verdict.span.until_ms);
+    let chart = TimeRange::half_open(verdict.chart.from_ms, verdict.span.until_ms);
     let timeline = evidence.kind.during(chart);
     let candidate = evidence.sides.as_ref().map_or(&timeline, |sides| &sides.candidate);
     let place = Box::pin(evidence.read_place()).await?;
-    let affected = evidence.kind.during(TimeSpan::new(chart.from_ms.min(verdict.span.from_ms), chart.until_ms));
+    let affected = evidence.kind.during(TimeRange::half_open(chart.from_ms.min(verdict.span.from_ms), chart.until_ms));
     Ok(Finding {
         kind: if matches!(verdict.symptom, Symptom::Breaks(_)) { FindingKind::Restarts } else { FindingKind::Incident },
         trouble: verdict.trouble_kind(),

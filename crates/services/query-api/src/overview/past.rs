@@ -3,8 +3,7 @@
 use flamelake_detection::incident::past::Chart;
 use flamelake_detection::incident::verdict::Verdict;
 use flamelake_detection::incident::{RECENT, find_least_change};
-use flamelake_detection::watch::TimeSpan;
-use flamelake_model::{MINUTE_MS, StatusError};
+use flamelake_model::{MINUTE_MS, StatusError, TimeRange};
 
 use super::Section;
 use super::detection::{Detection, Look};
@@ -23,7 +22,7 @@ pub(super) async fn add_ended<'a>(
         let lasting = if span.length_ms() > RECENT as i64 * MINUTE_MS { RECENT } else { 1 };
         let is_judged = lasting == RECENT && span.until_ms >= choose_history(source.find_end_ms()).until_ms;
         let is_known =
-            |it: &Verdict| it.measure.kind == source.kind.name && it.kind().is_fault() && it.span.overlaps(span);
+            |it: &Verdict| it.measure.kind == source.kind.name && it.kind().is_fault() && it.span.intersects(span);
         if is_judged || found.verdicts.iter().any(is_known) {
             continue;
         }
@@ -39,26 +38,27 @@ pub(super) async fn add_ended<'a>(
 }
 
 /// Lists the peaks of the range, and its last pause if the section `is_main`. The last hours are searched by the minute in any range.
-async fn list_episodes(section: &Section<'_>, is_main: bool) -> Result<Vec<TimeSpan>, StatusError> {
+async fn list_episodes(section: &Section<'_>, is_main: bool) -> Result<Vec<TimeRange>, StatusError> {
     let source = &section.source;
     let unit = section.measured.totals.total().value_unit;
     let least = find_least_change(if source.is_cpu_time { "cores" } else { &unit });
-    let list = |chart: &Chart, within: TimeSpan| {
+    let list = |chart: &Chart, within: TimeRange| {
         Vec::from_iter(chart.list_peaks(least, within).into_iter().chain(chart.find_pause(within).filter(|_| is_main)))
     };
-    let range = TimeSpan::new(source.range().0, source.find_end_ms());
+    let range = TimeRange::half_open(source.range().0, source.find_end_ms());
     let last_hours = choose_history(range.until_ms);
     let mut episodes = list(&read_minutes(source, last_hours).await?, range);
     // The steps of a longer chart can be hours, so the end of an older episode is read once more.
-    for rough in list(&Chart::new(&section.measured.totals), TimeSpan::new(range.from_ms, last_hours.from_ms)) {
-        let end = TimeSpan::new(-source.step_ms(), source.step_ms()).shifted(rough.until_ms).intersection(range);
-        let chart = read_minutes(source, TimeSpan::new(choose_history(end.from_ms).from_ms, end.until_ms)).await?;
-        episodes.push(list(&chart, end).first().copied().unwrap_or(TimeSpan { until_ms: end.from_ms, ..rough }));
+    for rough in list(&Chart::new(&section.measured.totals), TimeRange::half_open(range.from_ms, last_hours.from_ms)) {
+        let end = TimeRange::half_open(-source.step_ms(), source.step_ms()).shifted(rough.until_ms).intersection(range);
+        let chart =
+            read_minutes(source, TimeRange::half_open(choose_history(end.from_ms).from_ms, end.until_ms)).await?;
+        episodes.push(list(&chart, end).first().copied().unwrap_or(TimeRange { until_ms: end.from_ms, ..rough }));
     }
     Ok(episodes)
 }
 
-async fn read_minutes(source: &KindProfiles<'_>, span: TimeSpan) -> Result<Chart, StatusError> {
+async fn read_minutes(source: &KindProfiles<'_>, span: TimeRange) -> Result<Chart, StatusError> {
     let (totals, _charges) =
         Box::pin(source.during(span).read_series(source.find_pod_label().as_slice(), MINUTE_MS)).await?;
     Ok(Chart::new(&totals))

@@ -6,8 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use flamelake_detection::incident::record::Record;
-use flamelake_detection::watch::TimeSpan;
-use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
+use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS, TimeRange};
 use flamelake_wire::pushes::LateProfiles;
 use parking_lot::Mutex;
 
@@ -67,9 +66,9 @@ pub(super) enum Plan {
     /// The record is up to date.
     Nothing,
     /// A new record of this time.
-    Whole(TimeSpan),
+    Whole(TimeRange),
     /// The time `read`, from which the record takes the minutes since `from_ms`.
-    Newest { read: TimeSpan, from_ms: i64 },
+    Newest { read: TimeRange, from_ms: i64 },
 }
 
 /// The records of one service.
@@ -115,8 +114,8 @@ impl Records {
     }
 
     /// Decides what must be read for `span`.
-    pub(super) fn plan(&self, key: &RecordKey, span: TimeSpan) -> Plan {
-        let whole = Plan::Whole(TimeSpan::new(span.from_ms, span.until_ms + self.choose_ahead_ms(key, span)));
+    pub(super) fn plan(&self, key: &RecordKey, span: TimeRange) -> Plan {
+        let whole = Plan::Whole(TimeRange::half_open(span.from_ms, span.until_ms + self.choose_ahead_ms(key, span)));
         let mut entries = self.entries.lock();
         let Some(entry) = entries.get_mut(key) else { return whole };
         let is_current = std::mem::replace(&mut entry.look, self.look) == self.look;
@@ -146,11 +145,11 @@ impl Records {
             None => (PROFILE_GAP_MS, PROFILE_GAP_MS),
         };
         let from_ms = (known.until_ms - again_ms).min(trusted_ms).max(span.from_ms);
-        Plan::Newest { read: TimeSpan::new(span.from_ms.max(from_ms - context_ms), span.until_ms), from_ms }
+        Plan::Newest { read: TimeRange::half_open(span.from_ms.max(from_ms - context_ms), span.until_ms), from_ms }
     }
 
     /// Earlier days do not change, so the background check reads them for many looks at once.
-    fn choose_ahead_ms(&self, key: &RecordKey, span: TimeSpan) -> i64 {
+    fn choose_ahead_ms(&self, key: &RecordKey, span: TimeRange) -> i64 {
         if self.reading.is_none() || key.age_ms == 0 {
             return 0;
         }

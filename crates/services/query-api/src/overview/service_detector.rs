@@ -11,7 +11,6 @@ use flamelake_detection::incident::grid::Grid;
 use flamelake_detection::incident::ranking::{group_by_trouble, list_current, rank_verdicts};
 use flamelake_detection::incident::recovery::{RECOVERY_WINDOW_MS, RecoveryTest};
 use flamelake_detection::overview::FirstLead;
-use flamelake_detection::watch::TimeSpan;
 use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, StatusError, TenantId, TimeRange, TimestampMs, label_name};
@@ -177,7 +176,7 @@ impl ServiceDetector {
         let kinds = Vec::from_iter(self.kinds.iter().map(|kind| kind.open(api, request, &selection)));
         let Some(kind) = kinds.iter().find(|it| it.kind.name == test.measurement) else { return Ok(None) };
         let moment = Moment { until_ms, records: &Records::default() };
-        let span = TimeSpan::new(until_ms - RECOVERY_WINDOW_MS, until_ms);
+        let span = TimeRange::half_open(until_ms - RECOVERY_WINDOW_MS, until_ms);
         let Some(grid) = Box::pin(kind.read_grid(moment, span)).await? else { return Ok(None) };
         Box::pin(kind.add_functions(moment, grid, &BTreeSet::from_iter(test.function.clone()))).await.map(Some)
     }

@@ -2,8 +2,7 @@
 
 use flamelake_detection::incident::verdict::{Baseline, Symptom, Verdict};
 use flamelake_detection::overview::ProfileQueryDescription;
-use flamelake_detection::watch::TimeSpan;
-use flamelake_model::{HOUR_MS, StatusError};
+use flamelake_model::{HOUR_MS, StatusError, TimeRange};
 
 use super::source::KindProfiles;
 
@@ -25,7 +24,7 @@ impl<'a> Sides<'a> {
         let during = if is_climb { now.span } else { verdict.span.truncate_to_last_ms(HOUR_MS) };
         let earlier = before.span.truncate_to_last_ms(HOUR_MS);
         // A link compares either two times or two selections.
-        let both = service.during(TimeSpan::new(earlier.from_ms.min(during.from_ms), during.until_ms));
+        let both = service.during(TimeRange::half_open(earlier.from_ms.min(during.from_ms), during.until_ms));
         let by_label = |label: &str, values: [&String; 2]| values.map(|value| both.with_label(label, value));
         let by_time = |profiles: KindProfiles<'a>| [earlier, during].map(|span| profiles.during(span));
         // Each pod climbs from its own start.

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flamelake_detection::overview::{FunctionWithHottestLine, ProfileQueryDescription, ProfilingSetupHint};
-use flamelake_detection::watch::TimeSpan;
 use flamelake_model::function_series::FunctionSelector;
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::query::{FunctionSeriesQuery, Query, SampleFilter, Selection, kind};
@@ -236,7 +235,7 @@ impl<'a> KindProfiles<'a> {
     }
 
     /// Returns the same selection for `span`. A profile that begins at the end of the span belongs to the next one.
-    pub(super) fn during(&self, span: TimeSpan) -> Self {
+    pub(super) fn during(&self, span: TimeRange) -> Self {
         self.within(span.from_ms, (span.until_ms - 1).max(span.from_ms))
     }
 

@@ -8,11 +8,11 @@ use flamelake_api::querier::v1;
 use flamelake_api::types::v1 as types;
 use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::heatmap::HeatmapDotGroup;
-use flamelake_model::query::{PartialTimeSeries, Query, Selection, TimeSpan, kind};
+use flamelake_model::query::{PartialTimeSeries, Query, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::top_k::{Demand, HeaviestCallTreeNodes, HeaviestFlameGraphNodes};
 use flamelake_model::tree::{Tree, TreeView};
-use flamelake_model::{Labels, ProfileType, StatusError, label_name};
+use flamelake_model::{Labels, ProfileType, StatusError, TimeRange, label_name};
 use flamelake_rpc::large_answers::run_blocking;
 use futures::future::try_join_all;
 
@@ -222,21 +222,21 @@ impl QueryApi {
     }
 
     /// Returns the times of the first and the last profile within the retention, or `None` if there are no such profiles.
-    pub(crate) async fn time_span(&self, request: &Request) -> Result<Option<TimeSpan>, StatusError> {
+    pub(crate) async fn time_span(&self, request: &Request) -> Result<Option<TimeRange>, StatusError> {
         let mut whole = None;
         for some in request.split_by_tenant(&Selector::all()).chunks(TENANTS_AT_ONCE) {
             let spans = try_join_all(Vec::from_iter(some.iter().map(|own| self.time_span_of_tenant(own)))).await?;
-            whole = spans.into_iter().fold(whole, TimeSpan::covering_both);
+            whole = spans.into_iter().fold(whole, TimeRange::covering_both);
         }
         Ok(whole)
     }
 
-    async fn time_span_of_tenant(&self, request: &Request) -> Result<Option<TimeSpan>, StatusError> {
+    async fn time_span_of_tenant(&self, request: &Request) -> Result<Option<TimeRange>, StatusError> {
         let range = self.now().retained_range(self.limits(request).retention);
         let selection = Selection { profile_type: None, selector: Selector::default(), range };
-        let merged: Option<TimeSpan> = self.execute(request, Query::new(selection, kind::TimeSpan)).await?;
+        let merged: Option<TimeRange> = self.execute(request, Query::new(selection, kind::TimeSpan)).await?;
         // Expired data may not have been deleted yet, but must not be visible.
-        Ok(merged.map(|span| TimeSpan { min: span.min.max(range.start_ns()), ..span }))
+        Ok(merged.map(|span| TimeRange { from_ms: span.from_ms.max(range.from_ms), ..span }))
     }
 }
 

@@ -4,13 +4,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use flamelake_model::MINUTE_MS;
+use flamelake_model::{MINUTE_MS, TimeRange};
 use flamelake_readings::topic::{ProfileCategory, is_lock_wait_measurement};
 
 use super::absence::Excuses;
 use super::minutes::{Minutes, list_known, mean, median};
 use super::{NOTABLE, RECENT, find_least_change};
-use crate::watch::TimeSpan;
 
 /// The names of the labels that tell the pods of a service apart.
 #[derive(Clone, Debug, Default)]
@@ -60,7 +59,7 @@ pub struct Stretch {
     /// Whose profiles they are.
     pub pod: PodId,
     /// When they began.
-    pub span: TimeSpan,
+    pub span: TimeRange,
     /// Their mean cost.
     pub total: f64,
 }
@@ -166,7 +165,7 @@ impl Pod {
 #[derive(Clone, Debug)]
 pub struct Grid {
     /// The time that the minutes cover.
-    pub span: TimeSpan,
+    pub span: TimeRange,
     /// What the costs are.
     pub measure: Measure,
     /// Whether the costs are snapshots, such as memory in use.
@@ -207,7 +206,7 @@ impl Grid {
     }
 
     /// Returns the time since the first profile.
-    pub fn find_profiled_time(&self) -> TimeSpan {
+    pub fn find_profiled_time(&self) -> TimeRange {
         self.to_span(self.find_first_minute()..self.count_minutes())
     }
 
@@ -245,8 +244,9 @@ impl Grid {
         (self.span.length_ms() / MINUTE_MS) as usize
     }
 
-    pub(super) fn to_span(&self, minutes: Range<usize>) -> TimeSpan {
-        TimeSpan::new(minutes.start as i64 * MINUTE_MS, minutes.end as i64 * MINUTE_MS).shifted(self.span.from_ms)
+    pub(super) fn to_span(&self, minutes: Range<usize>) -> TimeRange {
+        TimeRange::half_open(minutes.start as i64 * MINUTE_MS, minutes.end as i64 * MINUTE_MS)
+            .shifted(self.span.from_ms)
     }
 
     pub(super) fn find_least_change(&self) -> f64 {
@@ -268,8 +268,8 @@ impl Grid {
     }
 
     /// Returns a pod's mean cost of `function` in `span`, or its median total if no function is given.
-    pub(super) fn measure_cost(&self, pod: &PodId, span: TimeSpan, function: Option<&str>) -> Option<f64> {
-        let pod = self.pods.get(pod).filter(|_| span.overlaps(self.span))?;
+    pub(super) fn measure_cost(&self, pod: &PodId, span: TimeRange, function: Option<&str>) -> Option<f64> {
+        let pod = self.pods.get(pod).filter(|_| span.intersects(self.span))?;
         let span = span.intersection(self.span).shifted(-self.span.from_ms);
         let minutes = (span.from_ms / MINUTE_MS) as usize..(span.until_ms / MINUTE_MS) as usize;
         match function {

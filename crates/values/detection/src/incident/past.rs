@@ -3,12 +3,11 @@
 use std::ops::Range;
 
 use flamelake_comparison::judge::noise::quantile;
-use flamelake_model::MINUTE_MS;
+use flamelake_model::{MINUTE_MS, TimeRange};
 use flamelake_readings::totals::FilteredProfileAggregates;
 
 use super::minutes::{Minutes, highest, list_known, list_runs, median};
 use super::{CLEAR, FALL, MOST, RECENT, RISE};
-use crate::watch::TimeSpan;
 
 /// The test is repeated for this many peaks of a chart.
 const PEAKS_MAX: usize = 2;
@@ -35,7 +34,7 @@ impl Chart {
     }
 
     /// Lists the highest peaks that end `within` a time. Of several that are alike, the last one has the longest past and stands for all.
-    pub fn list_peaks(&self, least: f64, within: TimeSpan) -> Vec<TimeSpan> {
+    pub fn list_peaks(&self, least: f64, within: TimeRange) -> Vec<TimeRange> {
         let usual = quantile(list_known(&self.values), 1.0 - MOST);
         let high = (RISE * usual).max(usual + least);
         let mut peaks = Vec::<(f64, Range<usize>)>::new();
@@ -58,7 +57,7 @@ impl Chart {
     }
 
     /// Finds the last time in which the service did almost nothing, and after which it went on `within` a time.
-    pub fn find_pause(&self, within: TimeSpan) -> Option<TimeSpan> {
+    pub fn find_pause(&self, within: TimeRange) -> Option<TimeRange> {
         let usual = median(list_known(&self.values))?;
         let pauses = list_runs(self.values.iter().map(|value| value.is_none_or(|value| FALL * value < usual)));
         let inner = pauses
@@ -67,11 +66,11 @@ impl Chart {
         inner.map(|pause| self.to_span(pause)).rfind(|span| span.length_ms() >= RECENT as i64 * MINUTE_MS)
     }
 
-    fn ends_within(&self, steps: &Range<usize>, time: TimeSpan) -> bool {
-        self.to_span(steps.end - 1..steps.end).overlaps(time)
+    fn ends_within(&self, steps: &Range<usize>, time: TimeRange) -> bool {
+        self.to_span(steps.end - 1..steps.end).intersects(time)
     }
 
-    fn to_span(&self, steps: Range<usize>) -> TimeSpan {
-        TimeSpan::new(steps.start as i64 * self.step_ms, steps.end as i64 * self.step_ms).shifted(self.from_ms)
+    fn to_span(&self, steps: Range<usize>) -> TimeRange {
+        TimeRange::half_open(steps.start as i64 * self.step_ms, steps.end as i64 * self.step_ms).shifted(self.from_ms)
     }
 }

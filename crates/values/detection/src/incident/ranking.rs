@@ -49,7 +49,7 @@ impl Verdict {
             true => self.cause.function == other.cause.function,
             false => is_same_kind && (other.cause.function.is_empty() || self.cause.function == other.cause.function),
         };
-        is_same_trouble && self.span.overlaps(other.span) && (self.is_ongoing || !other.is_ongoing)
+        is_same_trouble && self.span.intersects(other.span) && (self.is_ongoing || !other.is_ongoing)
     }
 }
 

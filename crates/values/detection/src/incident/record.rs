@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use flamelake_model::function_series::FunctionSeriesResult;
-use flamelake_model::{MINUTE_MS, SECOND_MS};
+use flamelake_model::{MINUTE_MS, SECOND_MS, TimeRange};
 use flamelake_readings::reading::{AggregationMethod, ProcessPushHistory};
 use flamelake_readings::totals::FilteredProfileAggregates;
 
@@ -15,7 +15,6 @@ use super::absence::Excuses;
 use super::grid::{Grid, Measure, Pod, PodId, PodLabels, Seam};
 use super::runs::Runs;
 use super::seams::measure_seams;
-use crate::watch::TimeSpan;
 
 /// The shares of a function are kept for this long, because one near the threshold is soon requested again.
 const UNREQUESTED_MS: i64 = 30 * MINUTE_MS;
@@ -61,7 +60,7 @@ struct PodRecord {
 /// The totals of each pod in whole minutes, and the shares of some functions in them.
 #[derive(Clone, Debug)]
 pub struct Record {
-    span: TimeSpan,
+    span: TimeRange,
     measure: Measure,
     is_state: bool,
     is_from_machines: bool,
@@ -76,7 +75,12 @@ pub struct Record {
 impl Record {
     /// Takes the totals of each pod from `read`, which is grouped by `labels`. Returns `None` if it has no levels by the minute, as
     /// hourly sums and profiles without a duration do not.
-    pub fn new(span: TimeSpan, measure: Measure, labels: &PodLabels, read: &FilteredProfileAggregates) -> Option<Self> {
+    pub fn new(
+        span: TimeRange,
+        measure: Measure,
+        labels: &PodLabels,
+        read: &FilteredProfileAggregates,
+    ) -> Option<Self> {
         let total = read.total();
         if read.readings.step_ms() != MINUTE_MS || total.profiles > 0 && total.measure == AggregationMethod::Sum {
             return None;
@@ -112,7 +116,7 @@ impl Record {
     }
 
     /// Returns the time that the minutes cover.
-    pub fn span(&self) -> TimeSpan {
+    pub fn span(&self) -> TimeRange {
         self.span
     }
 
@@ -127,7 +131,7 @@ impl Record {
     }
 
     /// Moves on to `span`, which must not begin earlier. The minutes from `from_ms` on are taken from `newer`, which ends with `span`.
-    pub fn advance(&mut self, span: TimeSpan, from_ms: i64, mut newer: Self) {
+    pub fn advance(&mut self, span: TimeRange, from_ms: i64, mut newer: Self) {
         self.move_to(span);
         if self.pods.is_empty() {
             (self.is_state, self.is_from_machines) = (newer.is_state, newer.is_from_machines);
@@ -178,7 +182,7 @@ impl Record {
         }
     }
 
-    fn move_to(&mut self, span: TimeSpan) {
+    fn move_to(&mut self, span: TimeRange) {
         let dropped = self.to_minute(span.from_ms);
         self.span = span;
         let count = self.to_minute(span.until_ms);
@@ -194,7 +198,7 @@ impl Record {
 
     /// Says which of the `functions` must be read for which time, so that they are known since `from_ms`. Those that lack only a few
     /// minutes are read apart from the others.
-    pub fn list_missing(&self, functions: &BTreeSet<String>, from_ms: i64) -> Vec<(TimeSpan, BTreeSet<String>)> {
+    pub fn list_missing(&self, functions: &BTreeSet<String>, from_ms: i64) -> Vec<(TimeRange, BTreeSet<String>)> {
         let from_ms = from_ms.max(self.span.from_ms);
         let find_start = |function: &String| {
             self.functions.get(function).filter(|known| known.contains(&from_ms)).map_or(from_ms, |known| known.end)
@@ -204,7 +208,7 @@ impl Record {
         let (current, behind): (BTreeSet<String>, _) =
             missing.into_iter().cloned().partition(|function| Some(find_start(function)) == latest);
         let to_read = |names: BTreeSet<String>| {
-            Some((TimeSpan::new(names.iter().map(find_start).min()?, self.span.until_ms), names))
+            Some((TimeRange::half_open(names.iter().map(find_start).min()?, self.span.until_ms), names))
         };
         [current, behind].into_iter().filter_map(to_read).collect()
     }
@@ -213,7 +217,7 @@ impl Record {
     pub fn add_shares(
         &mut self,
         labels: &PodLabels,
-        (span, functions): (TimeSpan, BTreeSet<String>),
+        (span, functions): (TimeRange, BTreeSet<String>),
         samples: FunctionSeriesResult,
     ) {
         let (first, count) = (self.to_minute(span.from_ms), self.to_minute(self.span.until_ms));
@@ -278,7 +282,7 @@ impl Record {
     }
 
     /// Returns the totals of `span`, which the record must cover.
-    pub fn to_grid(&self, span: TimeSpan) -> Grid {
+    pub fn to_grid(&self, span: TimeRange) -> Grid {
         let window = self.to_minute(span.from_ms)..self.to_minute(span.until_ms);
         let to_pod = |(id, pod): (&PodId, &PodRecord)| {
             let minutes = pod.minutes.get(window.clone())?;
@@ -345,7 +349,7 @@ impl Minute {
 }
 
 impl PodRecord {
-    fn to_pod(&self, span: TimeSpan, minutes: &[Minute], is_from_machines: bool) -> Pod {
+    fn to_pod(&self, span: TimeRange, minutes: &[Minute], is_from_machines: bool) -> Pod {
         let is_profiled = |minute: &Minute| match minute.presence {
             Presence::Absent => false,
             Presence::Covered => !self.is_frequent && !is_from_machines,
@@ -419,7 +423,7 @@ mod tests {
 
     /// Returns a record of one pod, with one of the `sums` for each minute from `first` on. The function `work` has been read.
     fn draw(first: i64, sums: &[i64]) -> Record {
-        let span = TimeSpan::new(first * MINUTE_MS, (first + sums.len() as i64) * MINUTE_MS);
+        let span = TimeRange::half_open(first * MINUTE_MS, (first + sums.len() as i64) * MINUTE_MS);
         let minutes = sums.iter().map(|sum| Minute::new(Some(*sum as f64), Some(*sum), Seam::default())).collect();
         Record {
             span,
@@ -442,7 +446,7 @@ mod tests {
     fn an_excuse_ends_when_its_last_profile_has_left_the_record() {
         let mut record = Record { excuses: Excuses { dropped_share: 0.5, ..Excuses::default() }, ..draw(0, &[1; 4]) };
         let is_sampled = [1, 2, 3, 4].map(|first| {
-            let span = TimeSpan::new(first * MINUTE_MS, (first + 4) * MINUTE_MS);
+            let span = TimeRange::half_open(first * MINUTE_MS, (first + 4) * MINUTE_MS);
             record.advance(span, (first + 3) * MINUTE_MS, draw(first + 3, &[1]));
             record.excuses.is_sampled()
         });
@@ -451,7 +455,7 @@ mod tests {
 
     #[test]
     fn functions_are_read_again_from_the_first_minute_that_changed() {
-        let span = TimeSpan::new(MINUTE_MS, 5 * MINUTE_MS);
+        let span = TimeRange::half_open(MINUTE_MS, 5 * MINUTE_MS);
         for (newer, first_missing) in [([12, 13, 14], 4), ([12, 99, 14], 3), ([0, 13, 14], 2)] {
             let mut record = draw(0, &[10, 11, 12, 13]);
             record.advance(span, 2 * MINUTE_MS, draw(2, &newer));

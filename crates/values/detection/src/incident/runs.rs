@@ -3,24 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
-use flamelake_model::MINUTE_MS;
 use flamelake_model::label_meaning::{CONTAINER_ID_LABELS, PROCESS_RUN_LABELS, WellKnownLabelKind};
 use flamelake_model::sender::SenderKind;
+use flamelake_model::{MINUTE_MS, TimeRange};
 use flamelake_readings::reading::ProcessPushHistory;
 
 use super::{SEAM_SLACK_MS, STEADY};
-use crate::watch::TimeSpan;
 
 /// A server replaces a dead worker at once. But the last profile of that worker, which can be a minute long, is lost with it.
 const REPLACED_WITHIN_MS: i64 = 2 * MINUTE_MS;
 
 /// The time in which each process of a pod ran, by the hash of its id.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Runs(BTreeMap<u64, TimeSpan>);
+pub(super) struct Runs(BTreeMap<u64, TimeRange>);
 
 /// Processes that took each other's place, as those of one worker do.
 struct Succession {
-    first: TimeSpan,
+    first: TimeRange,
     /// The starts of all but the first.
     starts_ms: Vec<i64>,
 }
@@ -34,13 +33,16 @@ impl Runs {
             // The last report of an old container can also be the first of its successor.
             let is_report = process.sender == SenderKind::Machine;
             for period in &process.periods {
-                runs.add(id, TimeSpan::new(period.first_ms, if is_report { period.last_ms } else { period.end_ms }));
+                runs.add(
+                    id,
+                    TimeRange::half_open(period.first_ms, if is_report { period.last_ms } else { period.end_ms }),
+                );
             }
         }
         runs
     }
 
-    fn add(&mut self, id: u64, span: TimeSpan) {
+    fn add(&mut self, id: u64, span: TimeRange) {
         self.0.entry(id).and_modify(|known| *known = known.join(span)).or_insert(span);
     }
 
@@ -51,7 +53,7 @@ impl Runs {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        2 * self.0.len() * size_of::<(u64, TimeSpan)>()
+        2 * self.0.len() * size_of::<(u64, TimeRange)>()
     }
 
     /// Lists the restarts of the process that was replaced most often. A reload replaces each worker once, which is not a loop.
@@ -107,7 +109,7 @@ mod tests {
 
     /// Takes the first and the last minute of each process.
     fn list_restarts(lives: &[[i64; 2]]) -> Vec<i64> {
-        let spans = lives.iter().map(|[from, until]| TimeSpan::new(from * MINUTE_MS, until * MINUTE_MS));
+        let spans = lives.iter().map(|[from, until]| TimeRange::half_open(from * MINUTE_MS, until * MINUTE_MS));
         Runs((0..).zip(spans).collect()).list_restarts_ms().into_iter().map(|at_ms| at_ms / MINUTE_MS).collect()
     }
 

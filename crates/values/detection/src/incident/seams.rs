@@ -1,16 +1,15 @@
 //! Measures how the profiles of a pod join each other. Those of one process follow without a pause, so a restart leaves a seam.
 
-use flamelake_model::MINUTE_MS;
 use flamelake_model::sender::SenderKind;
+use flamelake_model::{MINUTE_MS, TimeRange};
 use flamelake_readings::reading::{ProcessPushHistory, ProfilingPeriod};
 
 use super::grid::Seam;
 use super::minutes::median;
 use super::{RECENT, SEAM_SLACK_MS};
-use crate::watch::TimeSpan;
 
 /// Returns a pod's seams, one for each minute. A profiler of a machine sends nothing while a process is idle, so it has none.
-pub(super) fn measure_seams(span: TimeSpan, processes: &[&ProcessPushHistory]) -> Vec<Seam> {
+pub(super) fn measure_seams(span: TimeRange, processes: &[&ProcessPushHistory]) -> Vec<Seam> {
     let mut seams = vec![Seam::default(); (span.length_ms() / MINUTE_MS) as usize];
     let to_minute = |at_ms: i64| (at_ms - span.from_ms).div_euclid(MINUTE_MS) as usize;
     let processes = processes.iter().filter(|process| process.sender == SenderKind::Process);

@@ -190,7 +190,7 @@ pub fn describe_what_was_compared(kinds: &[&History]) -> Option<String> {
     let mut references = Vec::from_iter(has_past(first).then(|| format!("the last {length}")));
     match list_days(first)[..] {
         [] => {}
-        [day] if day.shifted(DAY_MS).overlaps(first.today.span) => {
+        [day] if day.shifted(DAY_MS).intersects(first.today.span) => {
             references.push("the same time yesterday".to_owned())
         }
         ref days => references.push(format!("the same time on {}", format_count_with_noun(days.len(), "earlier day"))),

@@ -3,7 +3,7 @@
 mod control;
 mod pods;
 
-use flamelake_model::MINUTE_MS;
+use flamelake_model::{MINUTE_MS, TimeRange};
 use flamelake_readings::topic::ProfileCategory;
 
 use super::absence::Excuses;
@@ -17,7 +17,6 @@ use super::verdict::{Symptom, Verdict};
 use super::{HISTORY, RECENT};
 use crate::finding::Finding;
 use crate::overview::FirstLead;
-use crate::watch::TimeSpan;
 
 /// Returns a grid with one function. `cost` takes the minute, which is -1 for the last one.
 pub(super) fn draw_grid(category: ProfileCategory, cost: impl Fn(f64) -> f64) -> Grid {
@@ -25,7 +24,7 @@ pub(super) fn draw_grid(category: ProfileCategory, cost: impl Fn(f64) -> f64) ->
     let functions = [("work".to_owned(), totals.clone())].into();
     let pod = Pod { functions, totals, is_profiled: vec![true; HISTORY], ..Pod::without_profiles(HISTORY) };
     Grid {
-        span: TimeSpan::new(0, HISTORY as i64 * MINUTE_MS),
+        span: TimeRange::half_open(0, HISTORY as i64 * MINUTE_MS),
         measure: Measure { kind: format!("{category:?}"), title: String::new(), category, unit: "count".to_owned() },
         is_state: category == ProfileCategory::Goroutines,
         is_from_machines: false,

@@ -1,6 +1,6 @@
 //! What the detector has found, as a value. Sentences and links are made from it last.
 
-use flamelake_model::MINUTE_MS;
+use flamelake_model::{MINUTE_MS, TimeRange};
 use flamelake_readings::topic::ProfileCategory;
 
 use super::RECENT;
@@ -8,7 +8,6 @@ use super::cause::Cause;
 use super::grid::{Grid, Measure, Stretch};
 use super::lead_kind::LeadKind;
 use crate::finding::{Finding, FindingChart, Harm, Release, ReleaseVerdict, Trouble, TroubleKind};
-use crate::watch::TimeSpan;
 
 /// What has happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,7 +77,7 @@ pub struct Verdict {
     /// Whether several pods have it. The costs are then those of the worst.
     pub is_of_several: bool,
     /// From the onset to the moment that was judged.
-    pub span: TimeSpan,
+    pub span: TimeRange,
     /// False if the trouble is older than the profiles that were read.
     pub is_onset_known: bool,
     /// Whether it goes on at the end of the range.
@@ -204,7 +203,7 @@ impl Verdict {
     /// Returns the open incident among a service's `findings` that is this verdict.
     pub fn find_incident<'a>(&self, findings: &'a [Finding]) -> Option<&'a Finding> {
         let is_same = |it: &&Finding| {
-            let is_now = self.span.overlaps(TimeSpan::new(it.since_ms, it.seen_ms));
+            let is_now = self.span.intersects(TimeRange::half_open(it.since_ms, it.seen_ms));
             it.kind.is_incident() && it.to_trouble().is_same(self.to_trouble()) && is_now
         };
         findings.iter().find(is_same).filter(|_| self.is_ongoing && self.kind().is_fault())

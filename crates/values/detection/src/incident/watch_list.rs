@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use flamelake_model::TimeRange;
 use flamelake_readings::function_table::FunctionCostTable;
 
 use super::grid::Grid;
 use super::minutes::{list_known, lowest};
 use super::{HISTORY, RECENT};
-use crate::watch::TimeSpan;
 
 /// A grid has at most this many values, unless one function alone has more. That is 27 functions for 100 pods.
 const VALUES_MAX: usize = 500_000;
@@ -21,7 +21,7 @@ pub struct WatchList {
 
 impl Grid {
     /// Returns the time with the last `minutes` that have profiles. `None` if no running pod costs enough for an incident.
-    pub fn find_recent_time(&self, minutes: usize) -> Option<TimeSpan> {
+    pub fn find_recent_time(&self, minutes: usize) -> Option<TimeRange> {
         let running = self.pods.values().filter(|pod| pod.is_judged());
         let ends = running.filter_map(|pod| {
             let end = pod.working_life().end;

@@ -3,9 +3,10 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use flamelake_model::TimeRange;
+
 use crate::incident::minutes::median;
 use crate::incident::verdict::{Symptom, Verdict};
-use crate::watch::TimeSpan;
 
 /// A period in which a time series differs from its usual level. It consists of consecutive time steps.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -24,7 +25,7 @@ pub struct BaselineDeviation {
 impl BaselineDeviation {
     /// Returns the band for a verdict about the level of the whole service. The chart has a value of `series` at each of the `timestamps`.
     pub fn from_verdict(verdict: &Verdict, timestamps: &[i64], series: &[Option<f64>]) -> Option<Self> {
-        let TimeSpan { from_ms, until_ms } = verdict.span;
+        let TimeRange { from_ms, until_ms } = verdict.span;
         // A short incident can lie within one step.
         let first = timestamps.partition_point(|at_ms| *at_ms <= from_ms).saturating_sub(1);
         let end = timestamps.partition_point(|at_ms| *at_ms < until_ms);

@@ -5,13 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
+use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS, TimeRange};
 use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod};
 
 use crate::incident::minutes::median;
 use crate::incident::{FALL, HISTORY, MOST, NOTABLE, RECENT, find_least_change};
 use crate::peers::{find_odd_cost, find_usual_cost};
-use crate::watch::TimeSpan;
 
 /// How long before the last minutes the earlier samples are taken.
 const AGES_MS: [i64; 4] = [20 * MINUTE_MS, HOUR_MS, (HISTORY - RECENT) as i64 * MINUTE_MS, DAY_MS];
@@ -26,8 +25,8 @@ pub enum SampleTime {
 }
 
 /// Lists the samples that are taken to judge the moment `until_ms`.
-pub fn list_sample_times(until_ms: i64) -> Vec<(SampleTime, TimeSpan)> {
-    let now = TimeSpan::new(until_ms - RECENT as i64 * MINUTE_MS, until_ms);
+pub fn list_sample_times(until_ms: i64) -> Vec<(SampleTime, TimeRange)> {
+    let now = TimeRange::half_open(until_ms - RECENT as i64 * MINUTE_MS, until_ms);
     let earlier =
         AGES_MS.into_iter().enumerate().map(|(index, age_ms)| (SampleTime::Earlier(index), now.shifted(-age_ms)));
     [(SampleTime::Now, now)].into_iter().chain(earlier).collect()

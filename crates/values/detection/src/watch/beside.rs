@@ -4,8 +4,9 @@
 use flamelake_comparison::judge::contrast::STANDARD_ERRORS_MIN;
 use flamelake_comparison::judge::growth::CostGrowth;
 use flamelake_comparison::judge::noise::{Variance, WeightedLevels};
+use flamelake_model::TimeRange;
 
-use super::fleet::{ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS};
+use super::fleet::{ServiceUsageHistory, USAGE_HISTORY_STEP_MS};
 
 /// Each version needs at least this many processes, so that the normal variation between processes can be estimated.
 const PROCESSES_MIN: f64 = 3.0;
@@ -17,7 +18,7 @@ const SPREAD_MIN: f64 = 0.08;
 pub(super) fn compare_processes(
     fleets: [&ServiceUsageHistory; 2],
     since_ms: i64,
-    span: TimeSpan,
+    span: TimeRange,
 ) -> Option<CostGrowth> {
     // Logarithms turn the ratio of the costs into a difference of two means, whose standard error is easy to estimate.
     let logs = fleets.map(|fleet| -> Vec<f64> {
@@ -32,8 +33,8 @@ pub(super) fn compare_processes(
     // The new processes may cost more only because a load balancer moved requests to them from the old processes. That would not change the
     // combined cost of old and new processes. So require that the combined cost has grown since the release.
     let [before, after] = [
-        TimeSpan::new(since_ms - 2 * USAGE_HISTORY_STEP_MS, since_ms),
-        TimeSpan::new(span.from_ms, span.from_ms + 2 * USAGE_HISTORY_STEP_MS),
+        TimeRange::half_open(since_ms - 2 * USAGE_HISTORY_STEP_MS, since_ms),
+        TimeRange::half_open(span.from_ms, span.from_ms + 2 * USAGE_HISTORY_STEP_MS),
     ]
     .map(|span| fleets[0].amount_in(span) + fleets[1].amount_in(span));
     let factor = (rows[1].mean() - rows[0].mean()).exp();

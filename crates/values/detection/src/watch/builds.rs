@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use flamelake_comparison::judge::anonymous::{AnonymousFunctions, BuildNames, list_anonymous, list_notable_anonymous};
-use flamelake_model::{HOUR_MS, MINUTE_MS};
+use flamelake_model::{HOUR_MS, MINUTE_MS, TimeRange};
 
-use super::fleet::{ReadCallTreeFn, ServiceUsageHistory, TimeSpan};
+use super::fleet::{ReadCallTreeFn, ServiceUsageHistory};
 
 /// The end of a version's time that shows whether its functions are still where they were.
 const END_MS: i64 = 30 * MINUTE_MS;
@@ -13,7 +13,7 @@ const END_MS: i64 = 30 * MINUTE_MS;
 /// A version, and a time in which it ran.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Build {
-    pub(super) span: TimeSpan,
+    pub(super) span: TimeRange,
     pub(super) version: String,
 }
 

@@ -10,7 +10,7 @@ use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::selector::Selector;
 use flamelake_model::sender::SenderKind;
 use flamelake_model::tree::Tree;
-use flamelake_model::{Labels, MINUTE_MS};
+use flamelake_model::{Labels, MINUTE_MS, TimeRange};
 use flamelake_readings::reading::{ProfileAggregator, ProfilingPeriod};
 
 /// The background checks divide time into intervals of this length, called *cells*. A process has at most one [`ProcessCostInInterval`] per
@@ -22,66 +22,13 @@ pub(crate) const WARM_UP_MS: i64 = 10 * MINUTE_MS;
 /// The longest gap in a version's profiles that does not count as a pause. A period without such a pause is called a *run* of the version.
 pub(super) const PAUSE_MS: i64 = 15 * MINUTE_MS;
 
-/// A time range in Unix milliseconds. The end is exclusive.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct TimeSpan {
-    /// The inclusive start.
-    pub from_ms: i64,
-    /// The exclusive end.
-    pub until_ms: i64,
-}
-
-impl TimeSpan {
-    /// Creates a span.
-    pub fn new(from_ms: i64, until_ms: i64) -> Self {
-        Self { from_ms, until_ms }
-    }
-
-    /// The length of the span, or 0 if it ends before it starts.
-    pub fn length_ms(self) -> i64 {
-        (self.until_ms - self.from_ms).max(0)
-    }
-
-    /// Returns the intersection of this span and `other`.
-    #[must_use]
-    pub fn intersection(self, other: Self) -> Self {
-        Self::new(self.from_ms.max(other.from_ms), self.until_ms.min(other.until_ms))
-    }
-
-    /// Returns the last `length_ms` milliseconds of the span. A shorter span is returned unchanged.
-    #[must_use]
-    pub fn truncate_to_last_ms(self, length_ms: i64) -> Self {
-        Self::new(self.from_ms.max(self.until_ms - length_ms), self.until_ms)
-    }
-
-    /// Returns the shortest span that contains both this span and `other`.
-    pub(crate) fn join(self, other: Self) -> Self {
-        Self::new(self.from_ms.min(other.from_ms), self.until_ms.max(other.until_ms))
-    }
-
-    /// Whether the two spans share any time.
-    pub fn overlaps(self, other: Self) -> bool {
-        self.intersection(other).length_ms() > 0
-    }
-
-    /// Returns the span moved by `by_ms`, to the past if that is negative.
-    #[must_use]
-    pub fn shifted(self, by_ms: i64) -> Self {
-        Self::new(self.from_ms + by_ms, self.until_ms + by_ms)
-    }
-
-    pub(super) fn contains(self, at_ms: i64) -> bool {
-        (self.from_ms..self.until_ms).contains(&at_ms)
-    }
-}
-
 /// A selector and a time span that identify the profiles whose call stacks a background check needs.
 #[derive(Clone, Debug, Default)]
 pub struct ProfileSelection {
     /// The label selector that the profiles must match.
     pub selector: Selector,
     /// Only profiles that began within this time span are selected.
-    pub span: TimeSpan,
+    pub span: TimeRange,
     /// If true, only the frames of the service's own code are needed, and not those of libraries or the runtime. The stack filter `own` has
     /// the same effect.
     pub is_own_only: bool,
@@ -89,7 +36,7 @@ pub struct ProfileSelection {
 
 impl ProfileSelection {
     /// Selects all frames of the profiles that `selector` matches within `span`.
-    pub(crate) fn new(selector: Selector, span: TimeSpan) -> Self {
+    pub(crate) fn new(selector: Selector, span: TimeRange) -> Self {
         Self { selector, span, is_own_only: false }
     }
 
@@ -107,7 +54,7 @@ pub type ReadCallTreeFn<'a> = &'a dyn Fn(&ProfileSelection) -> Tree;
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ProcessCostInInterval {
     /// The time that the profiles in this interval represent.
-    pub span: TimeSpan,
+    pub span: TimeRange,
     /// The number of profiles that the process pushed in this interval.
     pub pushes: u64,
     /// For an amount such as CPU time, the rate in the profile type's unit per second. For a snapshot value such as memory in use, the
@@ -133,18 +80,20 @@ pub struct ProcessUsageHistory {
 
 impl ProcessUsageHistory {
     /// Returns the span from the start of the process's first profile to the end of its last.
-    pub fn observed_time_range(&self) -> TimeSpan {
+    pub fn observed_time_range(&self) -> TimeRange {
         let ends = self.points.first().zip(self.points.last());
-        ends.map_or_else(TimeSpan::default, |(first, last)| TimeSpan::new(first.span.from_ms, last.span.until_ms))
+        ends.map_or_else(TimeRange::default, |(first, last)| {
+            TimeRange::half_open(first.span.from_ms, last.span.until_ms)
+        })
     }
 
     /// Returns how much the process used within `span`, in the unit of the profile type, such as nanoseconds of CPU time.
-    pub(super) fn amount_in(&self, span: TimeSpan) -> f64 {
+    pub(super) fn amount_in(&self, span: TimeRange) -> f64 {
         self.points.iter().map(|point| point.span.intersection(span).length_ms() as f64 / 1000.0 * point.value).sum()
     }
 
     /// Returns the milliseconds within `span` for which the process has profiles.
-    pub(super) fn time_in(&self, span: TimeSpan) -> i64 {
+    pub(super) fn time_in(&self, span: TimeRange) -> i64 {
         self.points.iter().map(|point| point.span.intersection(span).length_ms()).sum()
     }
 }
@@ -155,7 +104,7 @@ pub struct DeployedVersion {
     /// The value of the version label. It is empty for processes without the label.
     pub name: String,
     /// The time spans in which the version ran without a long pause, oldest first. The list is never empty.
-    pub runs: Vec<TimeSpan>,
+    pub runs: Vec<TimeRange>,
 }
 
 /// The processes of a service that a selector matches, each with its total cost over time for one profile type.
@@ -201,8 +150,8 @@ impl ServiceUsageHistory {
     }
 
     /// Returns the span from the start of the first profile to the end of the last, or `None` if there are no profiles.
-    pub fn span(&self) -> Option<TimeSpan> {
-        self.processes.iter().map(ProcessUsageHistory::observed_time_range).reduce(TimeSpan::join)
+    pub fn span(&self) -> Option<TimeRange> {
+        self.processes.iter().map(ProcessUsageHistory::observed_time_range).reduce(TimeRange::join)
     }
 
     /// Returns the value of the process's version label, or an empty string if it has no such label.
@@ -212,14 +161,14 @@ impl ServiceUsageHistory {
 
     /// All versions, the oldest first.
     pub fn versions(&self) -> Vec<DeployedVersion> {
-        let mut spans: BTreeMap<&str, Vec<TimeSpan>> = BTreeMap::new();
+        let mut spans: BTreeMap<&str, Vec<TimeRange>> = BTreeMap::new();
         for process in &self.processes {
             spans.entry(self.version_of(process)).or_default().extend(process.points.iter().map(|point| point.span));
         }
         let version =
             |(name, spans): (&str, _)| DeployedVersion { name: name.to_owned(), runs: join_spans(spans, PAUSE_MS) };
         let mut versions: Vec<DeployedVersion> = spans.into_iter().map(version).collect();
-        versions.sort_by_key(|version| version.runs.iter().copied().reduce(TimeSpan::join));
+        versions.sort_by_key(|version| version.runs.iter().copied().reduce(TimeRange::join));
         versions
     }
 
@@ -269,13 +218,13 @@ impl ServiceUsageHistory {
     }
 
     /// Selects the profiles of all processes within a span.
-    pub fn select_profiles_in(&self, span: TimeSpan) -> ProfileSelection {
+    pub fn select_profiles_in(&self, span: TimeRange) -> ProfileSelection {
         ProfileSelection::new(self.selector.clone(), span)
     }
 
     /// Returns the average resource use per process, such as CPU time per second, and the average number of running processes within
     /// `span`. Time in which no process ran is left out of both averages.
-    pub fn average_resource_usage_in(&self, span: TimeSpan) -> AverageProcessUsage {
+    pub fn average_resource_usage_in(&self, span: TimeRange) -> AverageProcessUsage {
         let process_ms = self.time_in(span) as f64;
         let covered_ms = count_covered_ms(self.points().map(|point| point.span.intersection(span))).max(1) as f64;
         AverageProcessUsage {
@@ -286,18 +235,18 @@ impl ServiceUsageHistory {
 
     /// Returns the number of pushes within a span. Pushes are counted per ten-minute interval, and an interval counts if its first push is
     /// in the span.
-    pub fn count_profiles_in(&self, span: TimeSpan) -> u64 {
-        self.points().filter(|point| span.contains(point.span.from_ms)).map(|point| point.pushes).sum()
+    pub fn count_profiles_in(&self, span: TimeRange) -> u64 {
+        self.points().filter(|point| span.contains_ms(point.span.from_ms)).map(|point| point.pushes).sum()
     }
 
     /// Returns how much all processes together used within a span, in the unit of the profile type, such as nanoseconds of CPU time.
-    pub(super) fn amount_in(&self, span: TimeSpan) -> f64 {
+    pub(super) fn amount_in(&self, span: TimeRange) -> f64 {
         self.processes.iter().map(|process| process.amount_in(span)).sum()
     }
 
     /// Returns the mean usage per second of all processes together within a span, in the unit of the profile type. For a periodic job, the
     /// mean includes the usual pauses between its runs.
-    pub fn mean_cost_rate_including_pauses(&self, span: TimeSpan) -> f64 {
+    pub fn mean_cost_rate_including_pauses(&self, span: TimeRange) -> f64 {
         let runs = join_spans(self.points().map(|point| point.span), PAUSE_MS);
         let running_ms: i64 = runs.iter().skip(1).map(|run| run.length_ms()).sum();
         // `duty` is the fraction of the time in which the service runs. If its profiles have two or more pauses, it is treated as a
@@ -311,12 +260,12 @@ impl ServiceUsageHistory {
 
     /// Detects that the processes were replaced during `span`. That is the case if most processes that run at its end started within it.
     /// Returns the earliest of those start times.
-    pub(super) fn find_replacement(&self, span: TimeSpan) -> Option<i64> {
+    pub(super) fn find_replacement(&self, span: TimeRange) -> Option<i64> {
         let running = || {
             self.processes
                 .iter()
                 .map(ProcessUsageHistory::observed_time_range)
-                .filter(|uptime| uptime.contains(span.until_ms))
+                .filter(|uptime| uptime.contains_ms(span.until_ms))
         };
         let starts =
             || running().map(|uptime| uptime.from_ms).filter(|at_ms| *at_ms >= span.from_ms - USAGE_HISTORY_STEP_MS);
@@ -324,7 +273,7 @@ impl ServiceUsageHistory {
     }
 
     /// The time within a span for which processes have profiles, added up over all of them.
-    pub(super) fn time_in(&self, span: TimeSpan) -> i64 {
+    pub(super) fn time_in(&self, span: TimeRange) -> i64 {
         self.processes.iter().map(|process| process.time_in(span)).sum()
     }
 
@@ -379,14 +328,14 @@ pub(super) fn name_of(process: &ProcessUsageHistory, labels: &[String]) -> Strin
 }
 
 /// Sorts spans, and joins those with at most `pause_ms` between them.
-pub(super) fn join_spans(spans: impl IntoIterator<Item = TimeSpan>, pause_ms: i64) -> Vec<TimeSpan> {
+pub(super) fn join_spans(spans: impl IntoIterator<Item = TimeRange>, pause_ms: i64) -> Vec<TimeRange> {
     let joined = join_ranges(spans.into_iter().map(|span| span.from_ms..span.until_ms + pause_ms));
-    joined.into_iter().map(|range| TimeSpan::new(range.start, range.end - pause_ms)).collect()
+    joined.into_iter().map(|range| TimeRange::half_open(range.start, range.end - pause_ms)).collect()
 }
 
 /// Returns how many milliseconds the spans cover. Time in which spans overlap counts once.
-pub(super) fn count_covered_ms(spans: impl Iterator<Item = TimeSpan>) -> i64 {
-    join_spans(spans.filter(|span| span.length_ms() > 0), 0).into_iter().map(TimeSpan::length_ms).sum()
+pub(super) fn count_covered_ms(spans: impl Iterator<Item = TimeRange>) -> i64 {
+    join_spans(spans.filter(|span| span.length_ms() > 0), 0).into_iter().map(TimeRange::length_ms).sum()
 }
 
 /// Returns the points of a process that a profiler of a machine has sampled. The process was idle between its profiles, so each interval
@@ -399,7 +348,7 @@ fn to_points_with_idle_time(periods: &[ProfilingPeriod]) -> Vec<ProcessCostInInt
         let own;
         (own, rest) = rest.split_at(rest.partition_point(|period| cell_of(period) <= cell));
         let until_ms = if rest.is_empty() { last.until_ms } else { (cell + 1) * USAGE_HISTORY_STEP_MS };
-        let span = TimeSpan::new((cell * USAGE_HISTORY_STEP_MS).max(first.first_ms), until_ms);
+        let span = TimeRange::half_open((cell * USAGE_HISTORY_STEP_MS).max(first.first_ms), until_ms);
         let amount: f64 = own.iter().map(ProfilingPeriod::sum_extrapolated_over_gaps).sum();
         let pushes = own.iter().map(|period| period.pushes).sum();
         ProcessCostInInterval { span, pushes, value: amount * 1000.0 / span.length_ms().max(1) as f64 }
@@ -420,7 +369,7 @@ fn to_points(periods: &[ProfilingPeriod], are_states: bool) -> Vec<ProcessCostIn
         let sum: f64 = periods.iter().map(|period| period.sum as f64).sum();
         let weighted: f64 = periods.iter().map(|period| period.sum_extrapolated_over_gaps()).sum();
         let value = if are_states { sum / pushes.max(1) as f64 } else { weighted * 1000.0 / held_ms as f64 };
-        ProcessCostInInterval { span: TimeSpan::new(from_ms, until_ms), pushes, value }
+        ProcessCostInInterval { span: TimeRange::half_open(from_ms, until_ms), pushes, value }
     };
     let cell = |period: &ProfilingPeriod| period.first_ms.div_euclid(USAGE_HISTORY_STEP_MS);
     periods.chunk_by(|left, right| cell(left) == cell(right)).map(point).collect()

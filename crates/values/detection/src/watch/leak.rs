@@ -10,17 +10,17 @@ use std::collections::{BTreeMap, HashMap};
 use flamelake_comparison::judge::growth::AverageProcessUsage;
 use flamelake_comparison::judge::noise::quantile;
 use flamelake_comparison::judge::subject::MeasuredResource;
-use flamelake_model::HOUR_MS;
 use flamelake_model::frame_kind::FrameKind;
 use flamelake_model::function_series::FunctionSelector;
 use flamelake_model::package::is_application_code;
 use flamelake_model::top_k::TrieSum;
 use flamelake_model::tree::Tree;
+use flamelake_model::{HOUR_MS, TimeRange};
 use flamelake_readings::amount::format_aggregated_value;
 use serde::{Deserialize, Serialize};
 
 use super::fleet::{
-    ProcessCostInInterval, ProcessUsageHistory, ProfileSelection, ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS,
+    ProcessCostInInterval, ProcessUsageHistory, ProfileSelection, ServiceUsageHistory, USAGE_HISTORY_STEP_MS,
     count_covered_ms, name_of,
 };
 use super::uptime::{UPTIME_MIN_MS, Uptime, cut_uptimes};
@@ -237,7 +237,7 @@ pub struct LeakDetector {
     /// The average memory or goroutine usage of all processes, including those that are not examined.
     usage: AverageProcessUsage,
     /// The time span that is checked for leaks, which is the last day of the service's profiles.
-    pub window: TimeSpan,
+    pub window: TimeRange,
     /// The names of the labels, such as `pod`, that distinguish the service's processes from each other.
     pub process_labels: Vec<String>,
     /// The profiles to read first, in order to find the functions that may leak. Each entry belongs to one long period in which a process
@@ -261,7 +261,7 @@ impl LeakDetector {
         fleet
             .processes
             .iter_mut()
-            .for_each(|process| process.points.retain(|point| window.contains(point.span.from_ms)));
+            .for_each(|process| process.points.retain(|point| window.contains_ms(point.span.from_ms)));
         fleet.processes.retain(|process| !process.points.is_empty());
         fleet.processes.sort_by_key(ProcessUsageHistory::observed_time_range);
         let usage = fleet.average_resource_usage_in(window);
@@ -298,7 +298,7 @@ impl LeakDetector {
     }
 
     fn points_of(&self, uptime: &Uptime) -> impl Iterator<Item = &ProcessCostInInterval> {
-        self.fleet.processes[uptime.process].points.iter().filter(|point| uptime.span.contains(point.span.from_ms))
+        self.fleet.processes[uptime.process].points.iter().filter(|point| uptime.span.contains_ms(point.span.from_ms))
     }
 
     fn snapshots(&self, uptime: &Uptime) -> [(ProfileSelection, u64); 3] {
@@ -306,7 +306,7 @@ impl LeakDetector {
         // Skip the first and the last ten-minute interval, because they can include profiles from before or after a restart.
         [1, points.len() / 2 - 1, points.len() - 1 - SNAPSHOT_CELLS].map(|first| {
             let cells = &points[first..first + SNAPSHOT_CELLS];
-            let span = TimeSpan::new(
+            let span = TimeRange::half_open(
                 cells[0].cell() * USAGE_HISTORY_STEP_MS,
                 (cells[SNAPSHOT_CELLS - 1].cell() + 1) * USAGE_HISTORY_STEP_MS,
             );
@@ -402,7 +402,7 @@ impl LeakDetector {
 
         let peers = || {
             (0..processes.len())
-                .filter(|at| processes[*at].observed_time_range().contains(last.span.until_ms - HOUR_MS))
+                .filter(|at| processes[*at].observed_time_range().contains_ms(last.span.until_ms - HOUR_MS))
         };
         let leaking = peers().filter(|at| rising.iter().any(|uptime| uptime.process == *at)).count();
         let version = |uptime: &Uptime| self.fleet.version_of(&processes[uptime.process]);

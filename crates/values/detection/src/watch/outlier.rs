@@ -13,11 +13,11 @@ use flamelake_comparison::judge::growth::CostGrowth;
 use flamelake_comparison::judge::kinds::CostHistory;
 use flamelake_comparison::judge::subject::MeasuredResource;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_model::{HOUR_MS, Labels};
+use flamelake_model::{HOUR_MS, Labels, TimeRange};
 
 use super::fleet::{
-    ProcessUsageHistory, ProfileSelection, ReadCallTreeFn, ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS,
-    WARM_UP_MS, join_spans, name_of,
+    ProcessUsageHistory, ProfileSelection, ReadCallTreeFn, ServiceUsageHistory, USAGE_HISTORY_STEP_MS, WARM_UP_MS,
+    join_spans, name_of,
 };
 use crate::peers::{find_odd_cost, find_usual_cost};
 
@@ -43,7 +43,7 @@ pub struct CpuOutlierProcess {
     /// A few sentences with the measurements that show the process to be an outlier.
     pub basis: String,
     /// The span of the whole episode.
-    pub span: TimeSpan,
+    pub span: TimeRange,
     /// The profiles for a chart of the outlier. They include the process and its peers, from an hour before `span` to its end.
     pub timeline: ProfileSelection,
     /// The two sets of profiles that were compared: first those of the peers, then those of the process. Both cover the last hour of
@@ -107,21 +107,21 @@ pub fn find_cpu_outlier_processes(
 fn find_episodes(
     group: &ServiceUsageHistory,
     must_be_odd: bool,
-) -> Vec<(&ServiceUsageHistory, &ProcessUsageHistory, TimeSpan)> {
-    let mut cells: BTreeMap<i64, Vec<(f64, usize, TimeSpan)>> = BTreeMap::new();
+) -> Vec<(&ServiceUsageHistory, &ProcessUsageHistory, TimeRange)> {
+    let mut cells: BTreeMap<i64, Vec<(f64, usize, TimeRange)>> = BTreeMap::new();
     for (at, process) in group.processes.iter().enumerate() {
         let warm_ms = process.observed_time_range().from_ms + WARM_UP_MS;
         for point in process.points.iter().filter(|point| point.span.from_ms >= warm_ms) {
             cells.entry(point.cell()).or_default().push((point.value, at, point.span));
         }
     }
-    let mut high: BTreeMap<usize, Vec<TimeSpan>> = BTreeMap::new();
+    let mut high: BTreeMap<usize, Vec<TimeRange>> = BTreeMap::new();
     for cell in cells.into_values() {
         let Some(usual) = find_usual_cost(cell.iter().map(|(value, ..)| *value)) else { continue };
         let least = if must_be_odd { find_odd_cost(usual, EXTRA_MIN) } else { EXTRA_MIN };
         cell.iter().filter(|usage| usage.0 >= least).for_each(|(_, at, span)| high.entry(*at).or_default().push(*span));
     }
-    let is_long = |span: &TimeSpan| span.length_ms() >= HOUR_MS - USAGE_HISTORY_STEP_MS / 10;
+    let is_long = |span: &TimeRange| span.length_ms() >= HOUR_MS - USAGE_HISTORY_STEP_MS / 10;
     let newest = |spans| join_spans(spans, USAGE_HISTORY_STEP_MS / 2).into_iter().rfind(is_long);
     high.into_iter().filter_map(|(at, spans)| Some((group, &group.processes[at], newest(spans)?))).collect()
 }
@@ -129,7 +129,7 @@ fn find_episodes(
 fn try_process(
     group: &ServiceUsageHistory,
     process: &ProcessUsageHistory,
-    span: TimeSpan,
+    span: TimeRange,
     stacks: ReadCallTreeFn<'_>,
 ) -> Option<CpuOutlierProcess> {
     let labels = group.distinguishing_label_names();
@@ -174,7 +174,7 @@ fn try_process(
     judge(&[]).filter(|judged| judged.growth.actual_minus_expected() >= EXTRA_MIN)?;
     let edge = |at: usize| hour.from_ms + hour.length_ms() * at as i64 / PERIOD_COUNT as i64;
     let read_period =
-        |at: usize| call_paths.map_tree(&stacks(&own.select_profiles_in(TimeSpan::new(edge(at), edge(at + 1)))));
+        |at: usize| call_paths.map_tree(&stacks(&own.select_profiles_in(TimeRange::half_open(edge(at), edge(at + 1)))));
     let judged = judge(&std::array::from_fn::<_, PERIOD_COUNT, _>(read_period).each_ref())?;
     Some(CpuOutlierProcess {
         process: name_of(process, &labels),
@@ -184,7 +184,7 @@ fn try_process(
         function: judged.function,
         basis: judged.basis,
         span,
-        timeline: group.select_profiles_in(TimeSpan::new(span.from_ms - HOUR_MS, span.until_ms)),
+        timeline: group.select_profiles_in(TimeRange::half_open(span.from_ms - HOUR_MS, span.until_ms)),
         sides,
         rates: [usage[1].per_process - judged.growth.actual_minus_expected(), usage[1].per_process],
         growth: judged.growth,

@@ -10,12 +10,12 @@ use flamelake_comparison::judge::growth::{CostGrowth, describe_indirect_growth, 
 use flamelake_comparison::judge::kinds::learn_kinds;
 use flamelake_comparison::judge::runtime_work::{COLLECTOR, LanguageRuntimeActivity};
 use flamelake_comparison::judge::subject::MeasuredResource;
-use flamelake_model::{DAY_MS, Labels};
+use flamelake_model::{DAY_MS, Labels, TimeRange};
 use flamelake_readings::percent::format_percent;
 use serde::{Deserialize, Serialize};
 
 use super::builds::Build;
-use super::fleet::{ProfileSelection, TimeSpan};
+use super::fleet::ProfileSelection;
 use super::requests::Requests;
 use super::timeline::{SIDE_MS, Slice, Timeline, add_up, span_of};
 use crate::finding::CostScope;
@@ -203,7 +203,8 @@ impl Regression {
                 clear_ms = 0;
                 affected.push((slice, growth));
             } else {
-                clear_ms += slice.span.intersection(TimeSpan::new(seen_ms.unwrap_or(since_ms), i64::MAX)).length_ms();
+                clear_ms +=
+                    slice.span.intersection(TimeRange::half_open(seen_ms.unwrap_or(since_ms), i64::MAX)).length_ms();
             }
             // Stop once the extra cost has been absent for two hours. If it returns after that, it is a new regression.
             if seen_ms.is_some() && clear_ms >= 2 * SIDE_MS && self.onset.cause != RegressionCause::Drift {
@@ -234,14 +235,14 @@ impl Regression {
         })
     }
 
-    fn time_before(&self) -> TimeSpan {
-        TimeSpan::new(self.sides[0].span.from_ms.min(self.since_ms - SIDE_MS), self.since_ms)
+    fn time_before(&self) -> TimeRange {
+        TimeRange::half_open(self.sides[0].span.from_ms.min(self.since_ms - SIDE_MS), self.since_ms)
     }
 
     /// Returns the versions before and after the start of the regression, each with a time in which it ran.
     pub(super) fn list_builds(&self) -> [Build; 2] {
         let [old, new] = self.versions.clone();
-        let first_hour = TimeSpan::new(self.since_ms, self.since_ms + SIDE_MS);
+        let first_hour = TimeRange::half_open(self.since_ms, self.since_ms + SIDE_MS);
         [Build { span: self.time_before(), version: old }, Build { span: first_hour, version: new }]
     }
 

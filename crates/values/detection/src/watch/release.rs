@@ -2,9 +2,9 @@
 //!
 //! The period in which one version ran is called a *stage*.
 
-use flamelake_model::MINUTE_MS;
+use flamelake_model::{MINUTE_MS, TimeRange};
 
-use super::fleet::{ServiceUsageHistory, TimeSpan, WARM_UP_MS};
+use super::fleet::{ServiceUsageHistory, WARM_UP_MS};
 
 /// Maximum number of stages (periods in which one version ran). Older stages are not read, which limits the memory use.
 const STAGES_MAX: usize = 200;
@@ -15,7 +15,7 @@ const STAGES_MAX: usize = 200;
 /// last. It must have warmed up by then, because versions that begin together run side by side.
 pub(super) fn find_predecessor(stages: &[Stage], stage: usize, is_usable: impl Fn(usize) -> bool) -> Option<usize> {
     let since_ms = stages[stage].span().from_ms;
-    let last_minute = TimeSpan::new(since_ms - MINUTE_MS, since_ms);
+    let last_minute = TimeRange::half_open(since_ms - MINUTE_MS, since_ms);
     let has_warmed_up = |earlier: &Stage| earlier.moment(earlier.warm_up_ms) < since_ms;
     (0..stage).filter(|earlier| has_warmed_up(&stages[*earlier]) && is_usable(*earlier)).max_by_key(|earlier| {
         let earlier = &stages[*earlier];
@@ -30,7 +30,7 @@ pub(super) struct Stage {
     pub(super) version: String,
     pub(super) fleet: ServiceUsageHistory,
     /// The spans in which the version had running processes. Ascending, and never empty. A periodic job has many.
-    pub(super) runs: Vec<TimeSpan>,
+    pub(super) runs: Vec<TimeRange>,
     pub(super) warm_up_ms: i64,
 }
 
@@ -38,11 +38,11 @@ impl Stage {
     /// Divides the time in which the processes of `fleet` ran into stages, oldest first. A stage is a period in which one version ran.
     pub(super) fn list(fleet: &ServiceUsageHistory) -> Vec<Self> {
         let versions = fleet.versions();
-        let mut runs: Vec<(TimeSpan, &str)> =
+        let mut runs: Vec<(TimeRange, &str)> =
             versions.iter().flat_map(|version| version.runs.iter().map(|run| (*run, &*version.name))).collect();
         runs.sort_unstable();
-        let stage = |own: &[(TimeSpan, &str)]| {
-            let runs: Vec<TimeSpan> = own.iter().map(|run| run.0).collect();
+        let stage = |own: &[(TimeRange, &str)]| {
+            let runs: Vec<TimeRange> = own.iter().map(|run| run.0).collect();
             let warm_up_ms = WARM_UP_MS.min(runs.iter().map(|run| run.length_ms()).sum::<i64>() / 3);
             Self { version: own[0].1.to_owned(), fleet: fleet.filter_by_version(own[0].1), runs, warm_up_ms }
         };
@@ -50,7 +50,7 @@ impl Stage {
         chunks[chunks.len().saturating_sub(STAGES_MAX)..].iter().copied().map(stage).collect()
     }
 
-    pub(super) fn span(&self) -> TimeSpan {
+    pub(super) fn span(&self) -> TimeRange {
         self.runs[0].join(self.runs[self.runs.len() - 1])
     }
 

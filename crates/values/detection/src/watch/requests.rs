@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use flamelake_comparison::judge::contrast::{DEGREES_OF_FREEDOM_MIN, STANDARD_ERRORS_MIN};
 use flamelake_comparison::judge::growth::CostGrowth;
 use flamelake_comparison::judge::noise::quantile;
-use flamelake_model::Labels;
 use flamelake_model::label_meaning::WellKnownLabelKind;
+use flamelake_model::{Labels, TimeRange};
 
-use super::fleet::{ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS};
+use super::fleet::{ServiceUsageHistory, USAGE_HISTORY_STEP_MS};
 use super::timeline::{Slice, span_of};
 
 /// The smallest relative growth per request that is reported. A smaller growth can be due to differences between
@@ -61,7 +61,7 @@ impl Requests {
         for (cell, rate) in own.flat_map(|series| &series.cells).filter(|(_, rate)| rate.is_finite() && **rate > 0.0) {
             let used = || {
                 environment
-                    .average_resource_usage_in(TimeSpan::new(
+                    .average_resource_usage_in(TimeRange::half_open(
                         cell * USAGE_HISTORY_STEP_MS,
                         (cell + 1) * USAGE_HISTORY_STEP_MS,
                     ))
@@ -77,7 +77,7 @@ impl Requests {
     }
 
     /// Returns the mean cost per second and the mean requests per second, over the ten-minute intervals that are mostly within `span`.
-    fn mean_in(&self, span: TimeSpan) -> Option<(f64, f64)> {
+    fn mean_in(&self, span: TimeRange) -> Option<(f64, f64)> {
         let [first, end] = [span.from_ms, span.until_ms]
             .map(|at_ms| (at_ms + USAGE_HISTORY_STEP_MS / 2).div_euclid(USAGE_HISTORY_STEP_MS));
         let count = self.0.range(first..end).count() as f64;
@@ -88,7 +88,7 @@ impl Requests {
     }
 
     /// Returns the mean cost per request within a span, in the unit of the profile type, such as nanoseconds.
-    pub(super) fn cost_in(&self, span: TimeSpan) -> Option<f64> {
+    pub(super) fn cost_in(&self, span: TimeRange) -> Option<f64> {
         self.mean_in(span).map(|(cost, requests)| cost / requests)
     }
 

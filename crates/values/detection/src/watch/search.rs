@@ -9,11 +9,11 @@ use flamelake_comparison::judge::call_paths::intersect;
 use flamelake_comparison::judge::contrast::{Contrast, ContrastPurpose, DetectedRegression, PERIOD_COUNT};
 use flamelake_comparison::judge::growth::{NoVerdictReason, describe_doubt};
 use flamelake_comparison::judge::subject::MeasuredResource;
-use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
+use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS, TimeRange};
 
 use super::beside;
 use super::fleet::{
-    PAUSE_MS, ProfileSelection, ReadCallTreeFn, ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS, WARM_UP_MS,
+    PAUSE_MS, ProfileSelection, ReadCallTreeFn, ServiceUsageHistory, USAGE_HISTORY_STEP_MS, WARM_UP_MS,
 };
 use super::regression::{DRIFT_SIDE_MS, Regression, RegressionCause, RegressionInEnvironment, RegressionOnset};
 use super::requests::{RequestRateSeries, Requests};
@@ -77,7 +77,7 @@ pub struct RegressionSearch {
     /// The measurement that is searched, such as CPU time.
     pub subject: MeasuredResource,
     /// The time span that is searched for regressions that did not come with a release. Its end is treated as the current time.
-    pub span: TimeSpan,
+    pub span: TimeRange,
     /// The releases to check, as pairs of a version and an environment name.
     pub due: Vec<(String, String)>,
     /// If true, the check of a release that is still running waits for a full hour of profiles before the release can pass. If false, half
@@ -189,7 +189,8 @@ impl<'a> Scan<'a> {
         let old = &timeline.stages[previous];
         let new = &timeline.stages[stage];
         let is_beside = old.span().until_ms + USAGE_HISTORY_STEP_MS / 2 >= span.until_ms
-            && old.fleet.time_in(span) * 4 >= old.fleet.time_in(TimeSpan::new(since_ms - span.length_ms(), since_ms));
+            && old.fleet.time_in(span) * 4
+                >= old.fleet.time_in(TimeRange::half_open(since_ms - span.length_ms(), since_ms));
         let before = self.choose_baseline(previous, if is_beside { span.until_ms } else { since_ms });
         let sides = [&before[..], &after];
         let until_ms = span_of(&before).until_ms;
@@ -303,7 +304,7 @@ impl<'a> Scan<'a> {
 
         // The first half of the warm-up is too busy to show the absence of a cost.
         let stage = &self.timeline.stages[after[0].stage];
-        let first_minutes = TimeSpan::new(stage.moment(stage.warm_up_ms / 2), stage.moment(stage.warm_up_ms));
+        let first_minutes = TimeRange::half_open(stage.moment(stage.warm_up_ms / 2), stage.moment(stage.warm_up_ms));
         let start = self.timeline.read_column(&stage.fleet.select_profiles_in(first_minutes));
         let at_start = contrast.measure(function, &start);
         let due = excess_share(&add_up(after)) * start.total();
@@ -394,7 +395,7 @@ impl<'a> Scan<'a> {
         let stations = [0, 1, 2, 3, 4].map(|at| {
             let from_ms = all.from_ms + (all.length_ms() - DRIFT_SIDE_MS) * at / 4;
             let is_inside = |slice: &&Slice| {
-                slice.span.intersection(TimeSpan::new(from_ms, from_ms + DRIFT_SIDE_MS)).length_ms() > 0
+                slice.span.intersection(TimeRange::half_open(from_ms, from_ms + DRIFT_SIDE_MS)).length_ms() > 0
             };
             timeline.slices.iter().filter(is_inside).collect::<Vec<_>>()
         });

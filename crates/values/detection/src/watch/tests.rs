@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
-use flamelake_model::{HOUR_MS, Labels};
+use flamelake_model::{HOUR_MS, Labels, TimeRange};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -40,7 +40,7 @@ impl Storage {
     fn select<'a>(&'a self, part: &'a ProfileSelection) -> impl Iterator<Item = &'a Profile> {
         self.profiles
             .iter()
-            .filter(|it| part.span.contains(it.cell * USAGE_HISTORY_STEP_MS) && part.selector.matches(&it.labels))
+            .filter(|it| part.span.contains_ms(it.cell * USAGE_HISTORY_STEP_MS) && part.selector.matches(&it.labels))
     }
 
     fn tree(&self, part: &ProfileSelection) -> Tree {
@@ -74,7 +74,7 @@ impl Storage {
         let mut processes: BTreeMap<&Labels, Vec<ProcessCostInInterval>> = BTreeMap::new();
         for Profile { labels, cell, stacks } in &self.profiles {
             let value = stacks.iter().map(|(_, value)| *value as f64).sum::<f64>() / seconds;
-            let span = TimeSpan::new(cell * USAGE_HISTORY_STEP_MS, (cell + 1) * USAGE_HISTORY_STEP_MS);
+            let span = TimeRange::half_open(cell * USAGE_HISTORY_STEP_MS, (cell + 1) * USAGE_HISTORY_STEP_MS);
             processes.entry(labels).or_default().push(ProcessCostInInterval { span, pushes: 1, value });
         }
         let processes =

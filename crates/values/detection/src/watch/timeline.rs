@@ -10,10 +10,10 @@ use flamelake_comparison::judge::contrast::{Contrast, ContrastPurpose, ContrastS
 use flamelake_comparison::judge::growth::AverageProcessUsage;
 use flamelake_comparison::judge::kinds::CostHistory;
 use flamelake_comparison::judge::subject::MeasuredResource;
-use flamelake_model::{HOUR_MS, MINUTE_MS};
+use flamelake_model::{HOUR_MS, MINUTE_MS, TimeRange};
 
 use super::builds::{Build, MatchedBuilds};
-use super::fleet::{ProfileSelection, ReadCallTreeFn, ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS};
+use super::fleet::{ProfileSelection, ReadCallTreeFn, ServiceUsageHistory, USAGE_HISTORY_STEP_MS};
 use super::release::{Stage, find_predecessor};
 
 /// The preferred length of each of the two periods that are compared: the baseline, and the time after a change. A release must run for at
@@ -34,7 +34,7 @@ impl Stage {
     ///
     /// The first hour gets at least [`PERIOD_COUNT`] slices, because the regression test needs that many. This minimum does not apply to a
     /// version that was replaced less than half an hour after its warm-up. Such a version is tested together with the next one.
-    fn cut(&self, slice_ms: i64, is_newest: bool) -> Vec<TimeSpan> {
+    fn cut(&self, slice_ms: i64, is_newest: bool) -> Vec<TimeRange> {
         let push_ms =
             (self.fleet.time_in(self.span()) / self.fleet.count_profiles_in(self.span()).max(1) as i64).max(1);
         let warm_ms = self.running_ms() - self.warm_up_ms;
@@ -44,7 +44,7 @@ impl Stage {
         let cut = |(from_ms, length_ms, least): (i64, i64, i64)| {
             let count = (length_ms / slice_ms).max(least).min((length_ms + push_ms / 2) / push_ms).max(1);
             let edge = move |at: i64| self.warm_up_ms + from_ms + length_ms * at / count;
-            (0..count).map(move |at| TimeSpan::new(self.moment(edge(at)), self.moment(edge(at + 1) - 1) + 1))
+            (0..count).map(move |at| TimeRange::half_open(self.moment(edge(at)), self.moment(edge(at + 1) - 1) + 1))
         };
         parts.flat_map(cut).collect()
     }
@@ -54,15 +54,15 @@ impl Stage {
 #[derive(Debug)]
 pub(super) struct Slice {
     pub(super) stage: usize,
-    pub(super) span: TimeSpan,
+    pub(super) span: TimeRange,
     pub(super) column: CostColumn,
     /// The total running time of all processes in the slice.
     process_ms: i64,
 }
 
 /// Returns the span from the start of the first slice to the end of the last.
-pub(super) fn span_of(slices: &[&Slice]) -> TimeSpan {
-    slices.iter().map(|slice| slice.span).reduce(TimeSpan::join).unwrap_or_default()
+pub(super) fn span_of(slices: &[&Slice]) -> TimeRange {
+    slices.iter().map(|slice| slice.span).reduce(TimeRange::join).unwrap_or_default()
 }
 
 pub(super) fn add_up(slices: &[&Slice]) -> CostColumn {
@@ -173,7 +173,7 @@ impl<'a> Timeline<'a> {
     /// version changes. They are also split at the times in `cuts_ms`, at which known regressions began.
     pub(super) fn history(&self, until_ms: i64, cuts_ms: &[i64]) -> CostHistory<'_> {
         let is_whole =
-            |slice: &&Slice| slice.span.until_ms <= until_ms && !cuts_ms.iter().any(|cut| slice.span.contains(*cut));
+            |slice: &&Slice| slice.span.until_ms <= until_ms && !cuts_ms.iter().any(|cut| slice.span.contains_ms(*cut));
         let slices: Vec<&Slice> = self.slices.iter().filter(is_whole).collect();
         let code = |slice: &Slice| (slice.stage, cuts_ms.iter().filter(|cut| **cut < slice.span.from_ms).count());
         let mut freedom = 0;
@@ -219,7 +219,7 @@ impl<'a> Timeline<'a> {
             usage.processes += own.processes / slices.len() as f64;
             // Count the processes that started in this slice, because their warm-up adds noise. Leave out those that started when no other
             // process of the version was running. That is how each run of a periodic job starts, and all its runs warm up alike.
-            let is_late = |at_ms: &i64| span.contains(*at_ms) && runs.iter().all(|run| run.from_ms != *at_ms);
+            let is_late = |at_ms: &i64| span.contains_ms(*at_ms) && runs.iter().all(|run| run.from_ms != *at_ms);
             starts +=
                 fleet.processes.iter().map(|process| process.observed_time_range().from_ms).filter(is_late).count();
         }

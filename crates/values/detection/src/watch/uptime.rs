@@ -1,8 +1,7 @@
 //! Splits the memory usage of a process into *uptimes*, the periods between restarts, and measures how it climbs in each.
 
-use flamelake_model::HOUR_MS;
+use flamelake_model::{HOUR_MS, TimeRange};
 
-use super::fleet::TimeSpan;
 use crate::climb::{Climb, measure_jitter};
 use crate::reset::{Fall, FallContext};
 
@@ -14,14 +13,14 @@ const LOST_OF_LEVEL: f64 = 0.1;
 const LOST_OF_JITTER: f64 = 6.0;
 
 /// The time span of one ten-minute interval, and the memory or goroutine usage of a process within it.
-pub(super) type CellLevel = (TimeSpan, f64);
+pub(super) type CellLevel = (TimeRange, f64);
 
 /// The time between two restarts of a process, with measurements of how its memory or goroutine usage grew.
 #[derive(Clone, Debug)]
 pub(super) struct Uptime {
     /// The index of the process in the list of examined processes.
     pub(super) process: usize,
-    pub(super) span: TimeSpan,
+    pub(super) span: TimeRange,
     /// Whether the uptime begins with a restart, and whether it ends with one. False means that the profiles begin or
     /// end there.
     pub(super) restarts: [bool; 2],
@@ -62,7 +61,7 @@ fn list_values(levels: &[CellLevel]) -> Vec<f64> {
 
 impl Uptime {
     fn new(process: usize, levels: &[CellLevel], restarts: [bool; 2], jitter: f64) -> Self {
-        let span = TimeSpan::new(levels[0].0.from_ms, levels[levels.len() - 1].0.until_ms);
+        let span = TimeRange::half_open(levels[0].0.from_ms, levels[levels.len() - 1].0.until_ms);
         let is_long = span.length_ms() >= UPTIME_MIN_MS;
         let climb = if is_long { Climb::measure(&list_values(levels), jitter) } else { Climb::default() };
         Self { process, span, restarts, climb }

@@ -14,7 +14,6 @@ use crate::function_index::FunctionOccurrence;
 use crate::function_index::FunctionSearchResult;
 use crate::function_series::{FunctionRegex, FunctionSelector, TotalOfAllFunctionsAtTime};
 use crate::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey};
-use crate::query::TimeSpan;
 use crate::query::{
     AllFunctionsTotalSeries, ExemplarCandidate, ExemplarKind, FunctionSeriesPoint, FunctionSeriesResult,
     FunctionTimeSeries, Kind, PartialTimeSeries, PartialTimeSeriesPoint, SampleFilter, Selection, kind,
@@ -152,7 +151,7 @@ fn row(query: &Query, rng: &mut StdRng) -> PartialAnswer {
         }
         Kind::TimeSpan(_) => {
             let at = timestamp.to_ns();
-            PartialResult::TimeSpan((pod > 0).then_some(TimeSpan { min: at, max: at }))
+            PartialResult::TimeSpan((pod > 0).then_some(TimeRange::covering(at, at)))
         }
     };
     let excluded = if id == 0 { vec![format!("block {name}")] } else { Vec::new() };

@@ -107,7 +107,7 @@ results! {
     /// Sets of labels.
     LabelSets(BTreeSet<Labels>),
     /// `None` if there are no profiles.
-    TimeSpan(Option<TimeSpan>),
+    TimeSpan(Option<crate::TimeRange>),
     /// The functions that a search has found.
     Functions(FunctionSearchResult),
     /// Sorted by group.
@@ -151,25 +151,6 @@ pub(super) fn unite<T: Ord>(all: &mut BTreeSet<T>, mut part: BTreeSet<T>) {
         std::mem::swap(all, &mut part);
     }
     all.extend(part);
-}
-
-/// The times of the earliest and latest profile in a set.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TimeSpan {
-    /// Time of the earliest profile.
-    pub min: TimestampNs,
-    /// Time of the latest profile.
-    pub max: TimestampNs,
-}
-
-impl TimeSpan {
-    /// The smallest span that covers both. `None` is the empty span.
-    pub fn covering_both(left: Option<Self>, right: Option<Self>) -> Option<Self> {
-        match (left, right) {
-            (Some(left), Some(right)) => Some(Self { min: left.min.min(right.min), max: left.max.max(right.max) }),
-            (left, right) => left.or(right),
-        }
-    }
 }
 
 /// What a query cost and what it could not read.

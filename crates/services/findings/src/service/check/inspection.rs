@@ -8,8 +8,8 @@ mod outliers;
 mod advice;
 
 use flamelake_detection::finding::{Ending, Finding, FindingKind, SelectorWithTimeRange, keep_routing_labels};
-use flamelake_detection::watch::{MeasuredResource, ProfileSelection, TimeSpan, USAGE_HISTORY_STEP_MS};
-use flamelake_model::{DAY_MS, HOUR_MS, StatusError};
+use flamelake_detection::watch::{MeasuredResource, ProfileSelection, USAGE_HISTORY_STEP_MS};
+use flamelake_model::{DAY_MS, HOUR_MS, StatusError, TimeRange};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::reader::{ProfileReader, ProfiledFleet, ServiceInventory, select_service};
@@ -47,7 +47,7 @@ pub(crate) struct Inspection<'a> {
     pub(crate) known: &'a FindingsDocument,
     pub(crate) service: &'a str,
     pub(crate) inventory: &'a ServiceInventory,
-    pub(crate) span: TimeSpan,
+    pub(crate) span: TimeRange,
     pub(crate) occasion: InspectionTrigger,
 }
 
@@ -89,7 +89,7 @@ impl Inspection<'_> {
         subject: MeasuredResource,
         length_ms: i64,
     ) -> Result<Option<ProfiledFleet>, StatusError> {
-        let span = TimeSpan::new(self.span.from_ms.min(self.span.until_ms - length_ms), self.span.until_ms);
+        let span = TimeRange::half_open(self.span.from_ms.min(self.span.until_ms - length_ms), self.span.until_ms);
         self.reader.read_subject(&select_service(self.service), self.inventory, subject, span).await
     }
 

@@ -4,8 +4,7 @@
 use std::time::Duration;
 
 use flamelake_api::roles::QueryPriority;
-use flamelake_detection::watch::TimeSpan;
-use flamelake_model::{HOUR_MS, StatusError, TenantId};
+use flamelake_model::{HOUR_MS, StatusError, TenantId, TimeRange};
 use tracing::debug;
 
 use super::inspection::{ADVICE_EVERY_MS, Inspection, InspectionTrigger};
@@ -48,8 +47,8 @@ impl FindingsService {
         if !reader.limits.findings_enabled || *services_left == 0 {
             return Ok(());
         }
-        let span = TimeSpan::new(reader.now_ms - HOUR_MS, reader.now_ms + 1);
-        let old = reader.list_names(TimeSpan::new(span.from_ms - ADVICE_EVERY_MS, span.from_ms)).await?;
+        let span = TimeRange::half_open(reader.now_ms - HOUR_MS, reader.now_ms + 1);
+        let old = reader.list_names(TimeRange::half_open(span.from_ms - ADVICE_EVERY_MS, span.from_ms)).await?;
         let mut new = reader.list_names(span).await?;
         new.retain(|name| {
             !old.contains(name) && only.is_none_or(|only| only == name) && is_watched(&reader.limits, name)

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
 use flamelake_config::Limits;
 use flamelake_detection::watch::{
-    MeasuredResource, ProfileSelection, ReadCallTreeFn, RequestRateSeries, ServiceUsageHistory, TimeSpan,
-    USAGE_HISTORY_STEP_MS, environment_name_from_labels,
+    MeasuredResource, ProfileSelection, ReadCallTreeFn, RequestRateSeries, ServiceUsageHistory, USAGE_HISTORY_STEP_MS,
+    environment_name_from_labels,
 };
 use flamelake_model::function_series::FunctionSelector;
 use flamelake_model::label_meaning::WellKnownLabelKind;
@@ -69,7 +69,7 @@ pub(crate) fn select_service(service: &str) -> Selector {
 impl ProfileReader {
     /// Queries the request rates of a service. Returns no series if no query is configured or the query fails, and the
     /// profiles are then judged without them.
-    pub(crate) async fn read_requests(&self, service: &str, span: TimeSpan) -> Vec<RequestRateSeries> {
+    pub(crate) async fn read_requests(&self, service: &str, span: TimeRange) -> Vec<RequestRateSeries> {
         let counted = match (self.limits.findings_requests_query.trim(), &self.prometheus) {
             ("", _) => Ok(Vec::new()),
             (query, Some(source)) => source.count_requests(&self.http, &self.tenant, query, service, span).await,
@@ -83,7 +83,7 @@ impl ProfileReader {
 
     /// Builds a profile selection for `span`, shortened to fit the retention and the maximum look-back. Returns `None` if nothing of the
     /// time range remains.
-    fn select(&self, profile_type: Option<&ProfileType>, selector: &Selector, span: TimeSpan) -> Option<Selection> {
+    fn select(&self, profile_type: Option<&ProfileType>, selector: &Selector, span: TimeRange) -> Option<Selection> {
         let ages = [self.limits.retention_period, self.limits.max_query_lookback];
         let from_ms = ages.map(|age| oldest_ms(self.now_ms, age)).into_iter().fold(span.from_ms, i64::max);
         let range = TimeRange::new(TimestampMs(from_ms), TimestampMs(span.until_ms - 1)).ok()?;
@@ -98,7 +98,7 @@ impl ProfileReader {
     pub(crate) async fn list_services(
         &self,
         selector: &Selector,
-        span: TimeSpan,
+        span: TimeRange,
     ) -> Result<BTreeMap<String, ServiceInventory>, StatusError> {
         let Some(selection) = self.select(None, selector, span) else { return Ok(BTreeMap::new()) };
         let version_labels = &self.limits.findings_version_labels;
@@ -122,7 +122,7 @@ impl ProfileReader {
     }
 
     /// Lists only the names of the services, which needs no series to be read.
-    pub(crate) async fn list_names(&self, span: TimeSpan) -> Result<BTreeSet<String>, StatusError> {
+    pub(crate) async fn list_names(&self, span: TimeRange) -> Result<BTreeSet<String>, StatusError> {
         let sets = self.list_label_sets(vec![label_name::SERVICE_NAME.to_owned()], span).await?;
         Ok(sets.iter().map(|set| set.value_or_empty(label_name::SERVICE_NAME).to_owned()).collect())
     }
@@ -131,7 +131,7 @@ impl ProfileReader {
     pub(crate) async fn list_label_sets(
         &self,
         names: Vec<String>,
-        span: TimeSpan,
+        span: TimeRange,
     ) -> Result<BTreeSet<Labels>, StatusError> {
         let Some(selection) = self.select(None, &Selector::all(), span) else { return Ok(BTreeSet::new()) };
         let query = Query::new(selection, kind::LabelSets { names });
@@ -146,13 +146,13 @@ impl ProfileReader {
         selector: &Selector,
         inventory: &ServiceInventory,
         subject: MeasuredResource,
-        span: TimeSpan,
+        span: TimeRange,
     ) -> Result<Option<ProfiledFleet>, StatusError> {
         let mut best: Option<(&String, i64, ProfiledFleet)> = None;
         for id in inventory.types.get(&subject).into_iter().flatten() {
             let Ok(profile_type) = ProfileType::parse(id) else { continue };
             let fleet = self.read_fleet(&profile_type, selector, inventory.version_label.as_slice(), span).await?;
-            let Some(TimeSpan { until_ms, .. }) = fleet.span() else { continue };
+            let Some(TimeRange { until_ms, .. }) = fleet.span() else { continue };
             let is_better = |(other, other_ms, _): &(&String, i64, ProfiledFleet)| match (until_ms - other_ms).abs() {
                 ..=USAGE_HISTORY_STEP_MS => is_preferred_over_duplicate(id, other),
                 _ => until_ms > *other_ms,
@@ -169,7 +169,7 @@ impl ProfileReader {
         profile_type: &ProfileType,
         selector: &Selector,
         version_labels: &[String],
-        span: TimeSpan,
+        span: TimeRange,
     ) -> Result<ServiceUsageHistory, StatusError> {
         let selector = selector.clone();
         let version_labels = version_labels.to_vec();

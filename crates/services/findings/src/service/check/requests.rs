@@ -1,9 +1,9 @@
 //! Queries the operator's Prometheus for the request rate of a service. An answer that may be incomplete is not used, because too few
 //! requests would make the code look slower per request.
 
-use flamelake_detection::watch::{RequestRateSeries, TimeSpan, USAGE_HISTORY_STEP_MS};
+use flamelake_detection::watch::{RequestRateSeries, USAGE_HISTORY_STEP_MS};
 use flamelake_model::label_meaning::WellKnownLabelKind;
-use flamelake_model::{Labels, TenantId};
+use flamelake_model::{Labels, TenantId, TimeRange};
 use flamelake_outgoing::read_body_within_limit;
 use flamelake_runtime::format_error_chain;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
@@ -62,7 +62,7 @@ impl Prometheus {
         tenant: &TenantId,
         query: &str,
         service: &str,
-        span: TimeSpan,
+        span: TimeRange,
     ) -> Result<Vec<RequestRateSeries>, String> {
         let mut url = self.url.clone();
         url.set_path(&format!("{}/api/v1/query_range", url.path().trim_end_matches('/')));

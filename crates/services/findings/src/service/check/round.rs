@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use flamelake_api::roles::QueryPriority;
 use flamelake_detection::finding::ReleaseVerdict;
-use flamelake_detection::watch::TimeSpan;
 use flamelake_model::selector::Selector;
-use flamelake_model::{DAY_MS, ErrorCode, HOUR_MS, MINUTE_MS, StatusError, TenantId};
+use flamelake_model::{DAY_MS, ErrorCode, HOUR_MS, MINUTE_MS, StatusError, TenantId, TimeRange};
 use tracing::warn;
 
 use super::inspection::{Inspection, InspectionTrigger, judge_unseen};
@@ -55,8 +54,8 @@ impl FindingsService {
                 self.progress.of(tenant).share.watched_ms.map_or(stored_ms, |own_ms| own_ms.max(stored_ms))
             })
             .map_or((until_ms, InspectionTrigger::FirstRound), |watched_ms| (watched_ms, InspectionTrigger::Round));
-        let span = TimeSpan::new(from_ms.clamp(until_ms - DAY_MS, until_ms), until_ms);
-        let recent = TimeSpan::new(span.from_ms - LATE_MS, until_ms);
+        let span = TimeRange::half_open(from_ms.clamp(until_ms - DAY_MS, until_ms), until_ms);
+        let recent = TimeRange::half_open(span.from_ms - LATE_MS, until_ms);
         let mut services = reader.list_services(&Selector::all(), recent).await?;
         let census = count_services(&reader, &services, until_ms);
         // A release that waits for its verdict is checked even if its service has no new profiles.
@@ -91,15 +90,17 @@ impl FindingsService {
         &self,
         tenant: &TenantId,
         service: Option<&str>,
-        span: TimeSpan,
+        span: TimeRange,
     ) -> Result<(), StatusError> {
         let reader = self.reader(tenant, QueryPriority::Interactive);
         if !reader.limits.findings_enabled {
             let why = "findings are switched off for this tenant: set the limit findings.enabled to true";
             return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
         }
-        let span =
-            span.intersection(TimeSpan::new(oldest_ms(reader.now_ms, reader.limits.retention_period), reader.now_ms));
+        let span = span.intersection(TimeRange::half_open(
+            oldest_ms(reader.now_ms, reader.limits.retention_period),
+            reader.now_ms,
+        ));
         if span.until_ms.saturating_sub(span.from_ms) > REFRESH_DAYS_MAX * DAY_MS {
             return Err(StatusError::invalid_argument(format!(
                 "one request can analyse at most {REFRESH_DAYS_MAX} days of profiles for problems such as regressions and leaks: shorten the time range"
@@ -133,7 +134,7 @@ impl FindingsService {
         reader: &ProfileReader,
         known: &FindingsDocument,
         services: &BTreeMap<String, ServiceInventory>,
-        span: TimeSpan,
+        span: TimeRange,
         occasion: InspectionTrigger,
     ) -> Result<(Vec<Verdict>, Option<StatusError>), StatusError> {
         let tenant = &reader.tenant;

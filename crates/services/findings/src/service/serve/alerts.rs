@@ -6,9 +6,8 @@ use std::sync::Arc;
 use flamelake_api::roles::QueryPriority;
 use flamelake_detection::finding::FindingKind;
 use flamelake_detection::incident::HISTORY;
-use flamelake_detection::watch::TimeSpan;
 use flamelake_model::label_meaning::WellKnownLabelKind::Namespace;
-use flamelake_model::{MINUTE_MS, StatusError, TenantId, TenantLife};
+use flamelake_model::{MINUTE_MS, StatusError, TenantId, TenantLife, TimeRange};
 use flamelake_rpc::large_answers::run_blocking;
 use flamelake_wire::alerts::{AlertExplanation, AlertReceipt, PostedAlert};
 use flamelake_wire::moment::parse_time_to_unix_ms;
@@ -94,7 +93,7 @@ impl FindingsService {
         let key = (now_ms / MINUTE_MS, self.deps.limits.lives().current(tenant));
         let shared = Arc::clone(self.directories.0.lock().entry(key).or_default());
         let read = || async {
-            let span = TimeSpan::new(now_ms - HISTORY as i64 * MINUTE_MS, now_ms + 1);
+            let span = TimeRange::half_open(now_ms - HISTORY as i64 * MINUTE_MS, now_ms + 1);
             let reader = self.reader(tenant, QueryPriority::Interactive);
             let sets = reader.list_label_sets(Directory::list_label_names(), span).await?;
             run_blocking(move || Arc::new(Directory::new(&sets))).await

@@ -8,8 +8,8 @@ use flamelake_detection::finding::{
     Finding, FindingEvent, FindingEventKind, FindingKind, FindingList, FindingScanProgress, FindingState, Release,
     ReleaseVerdict, ReleasesResponse, TroubleKind,
 };
-use flamelake_detection::watch::{LeakDetectionSensitivity, RELEASE_OBSERVATION_MIN_MS, TimeSpan};
-use flamelake_model::{DAY_MS, StatusError, TenantId};
+use flamelake_detection::watch::{LeakDetectionSensitivity, RELEASE_OBSERVATION_MIN_MS};
+use flamelake_model::{DAY_MS, StatusError, TenantId, TimeRange};
 use flamelake_readings::reading::QueryResultCaveat;
 
 use crate::scope::is_watched;
@@ -29,7 +29,7 @@ pub(crate) struct FindingFilter<'a> {
     /// Selects one finding, and those that are listed as one with it.
     pub(crate) id: Option<&'a str>,
     /// A time in which the trouble must have shown.
-    pub(crate) active: Option<TimeSpan>,
+    pub(crate) active: Option<TimeRange>,
     pub(crate) limit: usize,
 }
 
@@ -283,7 +283,7 @@ impl FindingsService {
             let reason = "The service is not checked for findings, because findings.enabled is false or findings.ignored-services excludes it.";
             return Ok(Some(release(ReleaseVerdict::NotJudged, reason)));
         }
-        let week = TimeSpan::new(reader.now_ms - WEEK_MS, reader.now_ms);
+        let week = TimeRange::half_open(reader.now_ms - WEEK_MS, reader.now_ms);
         let labels = reader.limits.findings_version_labels.join(", ");
         let found = match reader.list_services(&select_service(service), week).await?.remove(service) {
             None => release(ReleaseVerdict::Pending, "The service has no profiles in the last seven days."),

@@ -2,8 +2,7 @@
 
 use flamelake_api::roles::QueryPriority;
 use flamelake_detection::finding::{Dismissal, Finding};
-use flamelake_detection::watch::TimeSpan;
-use flamelake_model::{DAY_MS, ErrorCode, StatusError, TenantId};
+use flamelake_model::{DAY_MS, ErrorCode, StatusError, TenantId, TimeRange};
 use flamelake_readings::reading::QueryResultCaveat;
 
 use crate::service::FindingsService;
@@ -51,7 +50,7 @@ impl FindingsService {
     ) -> Result<Option<QueryResultCaveat>, StatusError> {
         self.change_findings(tenant, |document| document.dismiss_service(service, dismissal)).await?;
         let reader = self.reader(tenant, QueryPriority::Interactive);
-        let names = reader.list_names(TimeSpan::new(reader.now_ms - DAY_MS, reader.now_ms + 1)).await;
+        let names = reader.list_names(TimeRange::half_open(reader.now_ms - DAY_MS, reader.now_ms + 1)).await;
         let text = format!("No service {service:?} has sent profiles in the last day. Check its name.");
         Ok(names.is_ok_and(|names| !names.contains(service)).then(|| QueryResultCaveat::new("unknown_service", text)))
     }

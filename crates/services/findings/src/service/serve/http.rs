@@ -5,8 +5,7 @@ use axum::extract::{RawQuery, State};
 use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
 use flamelake_detection::finding::{Dismissal, Finding, FindingKind, FindingList, FindingState, ReleasesResponse};
-use flamelake_detection::watch::TimeSpan;
-use flamelake_model::{DAY_MS, StatusError, TenantId};
+use flamelake_model::{DAY_MS, StatusError, TenantId, TimeRange};
 use flamelake_rpc::large_answers::run_blocking;
 use flamelake_rpc::{CallerName, HttpError, RequestTenants, TenancyMode};
 use flamelake_wire::alerts::{AlertExplanation, AlertGroup, AlertReceipt, ExplanationParameters};
@@ -105,7 +104,7 @@ impl Request {
     /// Returns the filter of `GET /api/v1/findings`, which has more parameters than the lists that follow a change.
     fn list_filter(&self, now_ms: i64) -> Result<FindingFilter<'_>, StatusError> {
         let FindingsApiParameters { id, active_from, active_until, .. } = &self.params;
-        let active = TimeSpan {
+        let active = TimeRange {
             from_ms: parse_time("active_from", active_from, i64::MIN, now_ms)?,
             until_ms: parse_time("active_until", active_until, i64::MAX, now_ms)?,
         };
@@ -186,7 +185,7 @@ async fn refresh(
     let now_ms = findings.now_ms();
     let filter = request.filter()?;
     let until_ms = parse_time("until", &request.params.until, now_ms, now_ms)?;
-    let span = TimeSpan::new(parse_time("from", &request.params.from, until_ms - DAY_MS, now_ms)?, until_ms);
+    let span = TimeRange::half_open(parse_time("from", &request.params.from, until_ms - DAY_MS, now_ms)?, until_ms);
     if span.length_ms() == 0 {
         let why = "cannot analyse an empty time range: set the parameter `from` to a past time before `until`";
         return Err(StatusError::invalid_argument(why).into());

@@ -1,5 +1,6 @@
 //! Each pod is drawn as its last ten minutes: a digit is the cost of the blamed function, and a dot is a minute without profiles.
 
+use flamelake_model::TimeRange;
 use flamelake_readings::topic::ProfileCategory;
 
 use super::*;
@@ -7,7 +8,6 @@ use crate::incident::absence::Excuses;
 use crate::incident::cause::Cause;
 use crate::incident::grid::{Measure, PodId};
 use crate::incident::verdict::Restarts;
-use crate::watch::TimeSpan;
 
 const RECOVERED: Course = Course::Over(Ending::Recovered);
 const GONE: Course = Course::Over(Ending::PodsGone);
@@ -26,7 +26,7 @@ fn draw(pods: &[&str]) -> Grid {
     };
     let category = ProfileCategory::Cpu;
     Grid {
-        span: TimeSpan::new(-RECOVERY_WINDOW_MS, 0),
+        span: TimeRange::half_open(-RECOVERY_WINDOW_MS, 0),
         measure: Measure { kind: "cpu".to_owned(), title: "CPU".to_owned(), category, unit: "cores".to_owned() },
         is_state: false,
         is_from_machines: false,

@@ -162,7 +162,7 @@ fn a_regression_in_staging_is_projected_until_it_reaches_production() {
     let total = service
         .storage
         .fleet(600.0)
-        .mean_cost_rate_including_pauses(TimeSpan::new(80 * USAGE_HISTORY_STEP_MS, 100 * USAGE_HISTORY_STEP_MS));
+        .mean_cost_rate_including_pauses(TimeRange::half_open(80 * USAGE_HISTORY_STEP_MS, 100 * USAGE_HISTORY_STEP_MS));
     let RegressionImpact { growth, change, summary: text } =
         search(&service.storage, 100, Vec::new()).regressions[0].estimate_impact(MeasuredResource::Cpu, total);
     assert!(change.ends_with("cores for all pods once it runs everywhere"), "{change}");

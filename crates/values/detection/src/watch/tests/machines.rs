@@ -2,7 +2,7 @@
 
 use flamelake_model::coverage::{Coverage, GroupTotals, ProcessCoverage, PushSummary};
 use flamelake_model::sender::SenderKind;
-use flamelake_model::{ProfileType, TimeRange, TimestampMs};
+use flamelake_model::{ProfileType, TimestampMs};
 use flamelake_readings::reading::{ProfileAggregationParams, ProfileAggregator, TimeSteps};
 
 use super::*;
@@ -33,6 +33,6 @@ fn the_background_checks_count_the_idle_time_too() {
     let readings = ProfileAggregator::new(vec![Coverage { processes: vec![worker], ..Coverage::new(1) }], params);
 
     let history = ServiceUsageHistory::from_profile_values(Default::default(), &readings, false, &[]);
-    let cores = history.average_resource_usage_in(TimeSpan::new(START_MS, START_MS + HOUR_MS)).per_process / 1e9;
+    let cores = history.average_resource_usage_in(TimeRange::half_open(START_MS, START_MS + HOUR_MS)).per_process / 1e9;
     assert!((cores * 3600.0 / 45.0 - 1.0).abs() <= 1e-3, "{cores}");
 }

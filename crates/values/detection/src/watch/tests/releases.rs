@@ -58,7 +58,7 @@ fn simulate(seed: u64, pods: usize, samples: f64, edit: Edit) -> Storage {
 /// Judges all versions, and looks for changes in all profiles.
 pub(super) fn search(storage: &Storage, now_cell: i64, regressions: Vec<Regression>) -> RegressionSearch {
     let fleet = storage.fleet(600.0);
-    let span = TimeSpan::new(0, now_cell * USAGE_HISTORY_STEP_MS);
+    let span = TimeRange::half_open(0, now_cell * USAGE_HISTORY_STEP_MS);
     let due = fleet
         .processes
         .iter()

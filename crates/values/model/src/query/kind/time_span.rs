@@ -2,17 +2,17 @@
 
 use super::{CachedBlocks, QueryKind, TenantLabel};
 use crate::query::result::{Merging, Part};
-use crate::query::{self, Query, Reads};
+use crate::query::{Query, Reads};
 use crate::result_limits::ResultSizeLimits;
 use crate::selection::{SampleFilter, Selection};
-use crate::{StatusError, TimestampNs};
+use crate::{StatusError, TimeRange, TimestampNs};
 
 /// Finds the times of the first and the last profile. The selection may be applied only roughly, if that is cheaper.
 #[derive(Clone, Copy, Debug, Hash)]
 pub struct TimeSpan;
 
 impl QueryKind for TimeSpan {
-    type Result = Option<query::TimeSpan>;
+    type Result = Option<TimeRange>;
 
     fn reads(&self, _: &SampleFilter) -> Reads<'_> {
         Reads::Metadata
@@ -37,9 +37,9 @@ impl QueryKind for TimeSpan {
     fn add_tenant_label(&self, _: &mut Self::Result, _: TenantLabel<'_>) {}
 }
 
-impl Part for Option<query::TimeSpan> {
+impl Part for Option<TimeRange> {
     fn merge(&mut self, part: Self, _: &mut Merging<'_>) -> Result<(), StatusError> {
-        *self = query::TimeSpan::covering_both(*self, part);
+        *self = TimeRange::covering_both(*self, part);
         Ok(())
     }
 

@@ -3,9 +3,9 @@
 use flamelake_detection::finding::{Finding, FindingEvidence, FindingKind, SelectorWithTimeRange, keep_routing_labels};
 use flamelake_detection::watch::{
     MeasuredResource, NoVerdictReason, ProfileSelection, REGRESSION_LOOKBACK_MS, RateWithUnit, Regression,
-    RegressionCause, RegressionImpact, RegressionSearch, RolloutOutcome, TimeSpan,
+    RegressionCause, RegressionImpact, RegressionSearch, RolloutOutcome,
 };
-use flamelake_model::{DAY_MS, HOUR_MS, StatusError};
+use flamelake_model::{DAY_MS, HOUR_MS, StatusError, TimeRange};
 
 use super::releases::{DueRollouts, RolloutResult};
 use super::{FOLLOW_EVERY_MS, Inspection, InspectionTrigger, to_scope};
@@ -41,7 +41,7 @@ impl Inspection<'_> {
         let selector = select_service(self.service);
         let until_ms = self.span.until_ms;
         let is_daily = self.occasion == InspectionTrigger::Round && self.is_due(DAY_MS);
-        let window = TimeSpan::new(
+        let window = TimeRange::half_open(
             self.find_oldest_pending_ms() - if is_daily { DRIFT_LOOK_BACK_MS } else { LOOK_BACK_MS },
             until_ms,
         );
@@ -81,7 +81,7 @@ impl Inspection<'_> {
             let from_ms = if is_searched { self.span.from_ms - SEARCH_EVERY_MS - HOUR_MS } else { until_ms };
             let mut search = RegressionSearch {
                 subject,
-                span: TimeSpan::new(from_ms, until_ms),
+                span: TimeRange::half_open(from_ms, until_ms),
                 due: open,
                 may_wait: self.occasion != InspectionTrigger::Refresh,
                 requests: if subject == MeasuredResource::Cpu {
@@ -142,7 +142,7 @@ impl Inspection<'_> {
         }
         if let Some(seen_ms) = regression.courses.iter().filter_map(|course| course.seen_ms).max() {
             let total = fleet.mean_cost_rate_including_pauses(
-                TimeSpan::new(regression.since_ms, seen_ms).truncate_to_last_ms(DAY_MS),
+                TimeRange::half_open(regression.since_ms, seen_ms).truncate_to_last_ms(DAY_MS),
             );
             let RegressionImpact { growth, change, summary } = regression.estimate_impact(*subject, total);
             let RateWithUnit { value: amount, unit } = subject.to_display_rate(growth.actual_minus_expected());
@@ -187,7 +187,7 @@ fn to_regression(Fault { finding, clues }: &Fault) -> Regression {
         function: finding.function.clone(),
         versions: [name, finding.version.clone()],
         sides: [
-            ProfileSelection { span: TimeSpan::new(from_ms, until_ms), ..ProfileSelection::default() },
+            ProfileSelection { span: TimeRange::half_open(from_ms, until_ms), ..ProfileSelection::default() },
             ProfileSelection::default(),
         ],
         since_ms: finding.since_ms,
