@@ -23,12 +23,12 @@ use flamelake_comparison::compare::{
 use flamelake_detection::watch::{MeasuredResource, REGRESSION_LOOKBACK_MS};
 use flamelake_model::StatusError;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_query_frontend::blocking::run_blocking;
 use flamelake_query_frontend::budget::hold_until_sent;
 use flamelake_query_frontend::check::{FunctionSeriesInput, SampleFilterInput};
 use flamelake_query_frontend::request::Request;
 use flamelake_query_frontend::selection::{Detail, missing_data_notes};
 use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
+use flamelake_rpc::large_answers::run_blocking;
 
 pub(crate) use self::kept_paths::KeptPaths;
 use self::kept_paths::Subject;

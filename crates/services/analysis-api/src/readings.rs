@@ -4,7 +4,6 @@ mod tables;
 
 use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::{ProfileType, StatusError, TimeRange, TimestampMs};
-use flamelake_query_frontend::blocking::run_blocking;
 use flamelake_query_frontend::budget::hold_until_sent;
 use flamelake_query_frontend::check::{FunctionSeriesInput, FunctionsInput};
 use flamelake_query_frontend::request::Request;
@@ -18,6 +17,7 @@ use flamelake_readings::reading::{ProfileAggregationParams, ProfileAggregator, Q
 use flamelake_readings::report::AggregatedProfileReport;
 use flamelake_readings::totals::{FilteredProfileAggregates, KeyedGroupRow};
 use flamelake_readings::weighted_tree::CallTreeLimits;
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_wire::parameters::ProfileReportSection;
 
 use self::tables::TableReader;

@@ -29,7 +29,6 @@ use flamelake_config::{ConfigValueType, Limits, Secret};
 use flamelake_detection::finding::{
     Dismissal, Ending, Finding, FindingKind, FindingState, Release, ReleaseVerdict, TroubleKind,
 };
-use flamelake_detection::watch::TimeSpan;
 use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::selector::Selector;
 use flamelake_model::{
@@ -59,7 +58,7 @@ const NOW_MS: i64 = 1_800_000_000_000;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 const MINUTE: Duration = Duration::from_secs(60);
 const EVERYTHING: FindingFilter<'static> =
-    FindingFilter { state: None, kind: None, service: None, id: None, active: None, limit: 1000, has_incidents: true };
+    FindingFilter { state: None, kind: None, service: None, id: None, active: None, limit: 1000 };
 
 /// A querier without profiles, which counts its queries.
 #[derive(Default)]
@@ -139,7 +138,6 @@ impl CheckMinute for ScriptedFinder {
 #[derive(Default)]
 struct Queriers {
     members: Mutex<Vec<Weak<CheckProgress>>>,
-    has_older_release: AtomicBool,
 }
 
 #[async_trait]
@@ -153,9 +151,6 @@ impl ClusterBroadcaster for Queriers {
         let mut answers = Vec::new();
         for (number, member) in members.iter().enumerate().filter_map(|(number, it)| Some((number, it.upgrade()?))) {
             answers.push((number.to_string(), member.answer(&request).await));
-        }
-        if self.has_older_release.load(Ordering::Relaxed) {
-            answers.push(("old".to_owned(), Err(StatusError::unimplemented("no such topic"))));
         }
         answers
     }
@@ -483,6 +478,6 @@ async fn mistakes_are_named() {
     let world = World::new();
     let findings = world.start("", true);
     findings.refreshing.lock().insert(world.tenant.clone());
-    let error = findings.refresh(&world.tenant, None, TimeSpan::new(0, NOW_MS)).await.unwrap_err();
+    let error = findings.refresh(&world.tenant, None, TimeRange::half_open(0, NOW_MS)).await.unwrap_err();
     assert!(error.message.contains("already running"), "{error}");
 }

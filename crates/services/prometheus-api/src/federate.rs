@@ -12,8 +12,8 @@ use flamelake_model::selector::quote;
 use flamelake_model::{Labels, PossiblyIncompleteAnswer, StatusError};
 use flamelake_promql::document::PlainDecimalFormatter;
 use flamelake_promql::{self as promql, EvaluationTimes, ParsedPromqlQuery, promql_execution_error};
-use flamelake_query_frontend::blocking::run_blocking;
 use flamelake_query_frontend::notices::{PARTIAL_HEADER, RequestHead, partial_header};
+use flamelake_rpc::large_answers::run_blocking;
 use http::header;
 
 use crate::call::{ApiError, Prometheus};

@@ -10,10 +10,10 @@ use axum::routing::get;
 use flamelake_model::{ErrorCode, PossiblyIncompleteAnswer, StatusError};
 use flamelake_promql::document::{PrometheusResponseData, json_string_literal};
 use flamelake_promql::{self as promql, EvaluationTimes, parse_promql_query};
-use flamelake_query_frontend::blocking::run_blocking;
 use flamelake_query_frontend::http::compress_responses;
 use flamelake_query_frontend::notices::{PARTIAL_HEADER, RequestHead, add_header, partial_header};
 use flamelake_rpc::TenancyMode;
+use flamelake_rpc::large_answers::run_blocking;
 use http::header;
 
 use crate::call::{ApiError, ApiRequest, Prometheus};

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use flamelake_model::selector::{Matcher, Selector};
 use flamelake_model::{Labels, StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_promql::{EvaluationTimes, LabelsToKeep, SampleLoadRequest, SelectorUsage, SeriesWithSamples, document};
-use flamelake_query_frontend::blocking::run_blocking;
 use flamelake_query_frontend::request::Request;
 use flamelake_query_model::query::{Query, Selection, kind};
+use flamelake_rpc::large_answers::run_blocking;
 
 use crate::PrometheusApi;
 use crate::metrics::{FUNCTION, Metric, SelectedMetric, select};

@@ -10,15 +10,15 @@ use flamelake_call_tree::flamegraph::FlameGraph;
 use flamelake_call_tree::top_k::{Demand, HeaviestCallTreeNodes, HeaviestFlameGraphNodes};
 use flamelake_call_tree::tree::{Tree, TreeView};
 use flamelake_model::selector::Selector;
-use flamelake_model::{Labels, ProfileType, StatusError, label_name};
-use flamelake_query_frontend::blocking::run_blocking;
+use flamelake_model::{Labels, ProfileType, StatusError, TimeRange, label_name};
 use flamelake_query_frontend::budget::ChargedTree;
 use flamelake_query_frontend::check::{CheckedTree, Checker, HeatmapInput, SeriesInput, StacktracesInput};
 use flamelake_query_frontend::request::Request;
 use flamelake_query_frontend::service::WeightedSelections;
 use flamelake_query_frontend::tenants::TENANTS_AT_ONCE;
 use flamelake_query_model::heatmap::HeatmapDotGroup;
-use flamelake_query_model::query::{Query, Selection, TimeSpan, kind};
+use flamelake_query_model::query::{Query, Selection, kind};
+use flamelake_rpc::large_answers::run_blocking;
 use futures::future::try_join_all;
 
 use crate::{PyroscopeApi, heatmap, labels, render, series};
@@ -220,21 +220,21 @@ impl PyroscopeApi {
     }
 
     /// Returns the times of the first and the last profile within the retention, or `None` if there are no such profiles.
-    pub(crate) async fn time_span(&self, request: &Request) -> Result<Option<TimeSpan>, StatusError> {
+    pub(crate) async fn time_span(&self, request: &Request) -> Result<Option<TimeRange>, StatusError> {
         let mut whole = None;
         for some in request.split_by_tenant(&Selector::all()).chunks(TENANTS_AT_ONCE) {
             let spans = try_join_all(Vec::from_iter(some.iter().map(|own| self.time_span_of_tenant(own)))).await?;
-            whole = spans.into_iter().fold(whole, TimeSpan::covering_both);
+            whole = spans.into_iter().fold(whole, TimeRange::covering_both);
         }
         Ok(whole)
     }
 
-    async fn time_span_of_tenant(&self, request: &Request) -> Result<Option<TimeSpan>, StatusError> {
+    async fn time_span_of_tenant(&self, request: &Request) -> Result<Option<TimeRange>, StatusError> {
         let range = self.frontend.now().retained_range(self.frontend.limits(request).retention);
         let selection = Selection { profile_type: None, selector: Selector::default(), range };
-        let merged: Option<TimeSpan> = self.frontend.execute(request, Query::new(selection, kind::TimeSpan)).await?;
+        let merged: Option<TimeRange> = self.frontend.execute(request, Query::new(selection, kind::TimeSpan)).await?;
         // Expired data may not have been deleted yet, but must not be visible.
-        Ok(merged.map(|span| TimeSpan { min: span.min.max(range.start_ns()), ..span }))
+        Ok(merged.map(|span| TimeRange { from_ms: span.from_ms.max(range.from_ms), ..span }))
     }
 }
 

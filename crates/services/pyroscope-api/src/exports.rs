@@ -7,12 +7,12 @@ use flamelake_api::google::v1 as pprof;
 use flamelake_call_tree::top_k::Treetop;
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_pprof::{FlameGraphCutoff, PprofBuilder};
-use flamelake_query_frontend::blocking::run_blocking;
 use flamelake_query_frontend::budget::{charge_profile_cut, charge_profile_response};
 use flamelake_query_frontend::check::{CheckedPprof, StacktracesInput};
 use flamelake_query_frontend::request::Request;
 use flamelake_query_model::query::{Query, kind};
 use flamelake_readings::call_graph::render_dot_graph;
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_runtime::query_memory::MemoryReservation;
 
 use crate::PyroscopeApi;

@@ -8,9 +8,6 @@ pub enum QueryApiError {
     /// A result is not of the kind that its query asks for, or cannot be converted.
     #[error("internal error: a partial result does not match the query; please report this")]
     Mismatch,
-    /// Work on a blocking thread did not finish.
-    #[error("internal error: a background task of the query panicked or was cancelled; please report this")]
-    Worker(#[source] tokio::task::JoinError),
 }
 
 impl HasErrorCode for QueryApiError {

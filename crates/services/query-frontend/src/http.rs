@@ -9,6 +9,7 @@ use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use flamelake_model::{PossiblyIncompleteAnswer, StatusError, TimestampMs};
 use flamelake_query_model::stack_filter::{StackFilter, format_filter_term};
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_rpc::{HttpError, TenancyMode};
 use flamelake_wire::parameters::{SampleFilterParameters, parameters_from_pairs};
 use http::header;
@@ -17,7 +18,6 @@ use serde::de::DeserializeOwned;
 use tower_http::compression::CompressionLayer;
 
 use crate::QueryFrontend;
-use crate::blocking::run_blocking;
 use crate::check::SampleFilterInput;
 use crate::error::QueryApiError;
 use crate::notices::{PARTIAL_HEADER, RequestHead, partial_header};
@@ -101,20 +101,22 @@ impl Params {
     }
 
     /// Reads a time range from the two parameters of these names, as [`parse_range`] does.
-    pub fn range(&self, names: [&str; 2], length_ms: i64, now: TimestampMs) -> Result<TimeRange, StatusError> {
+    pub fn range(
+        &self,
+        names: [&str; 2],
+        length_ms: i64,
+        now: TimestampMs,
+    ) -> Result<(TimestampMs, TimestampMs), StatusError> {
         parse_range(names.map(|name| (name, self.get(name))), length_ms, now)
     }
 }
-
-/// The start and the end of a range that has not been validated.
-pub type TimeRange = (TimestampMs, TimestampMs);
 
 /// Parses a time range from two pairs of parameter name and value. The end defaults to now, and the start to `length_ms` before the end.
 pub fn parse_range(
     [from, until]: [(&str, &str); 2],
     length_ms: i64,
     now: TimestampMs,
-) -> Result<TimeRange, StatusError> {
+) -> Result<(TimestampMs, TimestampMs), StatusError> {
     let parse = |(name, text): (&str, &str), default: TimestampMs| match text.trim() {
         "" => Ok(default),
         _ => time::parse(name, text, now),

@@ -16,7 +16,6 @@ pub mod tenants;
 pub mod owners;
 pub mod hourly_sums;
 pub mod budget;
-pub mod blocking;
 pub mod coverage;
 pub mod selection;
 mod functions;

@@ -3,9 +3,9 @@
 use std::fmt;
 use std::time::Duration;
 
-use chrono::{DateTime, SecondsFormat};
 use flamelake_config::format_duration;
 use flamelake_model::{TenantId, TimestampMs};
+use flamelake_wire::moment::format_rfc_3339;
 
 use crate::limits::{QueryLimits, TenantLimits};
 
@@ -26,11 +26,6 @@ pub struct RangeCut {
 
 fn subtract(now: TimestampMs, age: Duration) -> i64 {
     now.0.saturating_sub(i64::try_from(age.as_millis()).unwrap_or(i64::MAX))
-}
-
-/// Writes a time in UTC, to the second.
-pub(crate) fn format_time(ms: i64) -> String {
-    DateTime::from_timestamp_millis(ms).unwrap_or_default().to_rfc3339_opts(SecondsFormat::Secs, true)
 }
 
 impl RangeCut {
@@ -79,7 +74,7 @@ impl fmt::Display for RangeCut {
         let limit = format_duration(self.lookback);
         let oldest = subtract(self.now, self.lookback);
         let result = if self.end < oldest { "the whole range is older" } else { "the range was cut there" };
-        let oldest = format_time(oldest);
+        let oldest = format_rfc_3339(oldest);
         if let Some(tenant) = &self.tenant {
             if self.other_tenants > 0 {
                 write!(f, "The range of {} tenants was cut, each by its own limits. ", self.other_tenants + 1)?;

@@ -14,7 +14,7 @@ use flamelake_model::{TimeRange, TimestampMs, TimestampNs};
 use self::kind::QueryKind;
 pub use self::kind::{CachedBlocks, Kind, Reads, SumDetail, TenantLabel};
 pub(crate) use self::result::Merging;
-pub use self::result::{PartialAnswer, PartialResult, QueryStats, TimeSpan};
+pub use self::result::{PartialAnswer, PartialResult, QueryStats};
 pub use crate::function_series::{
     AllFunctionsTotalSeries, FunctionSeriesPoint, FunctionSeriesResult, FunctionTimeSeries,
 };

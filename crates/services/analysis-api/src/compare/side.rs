@@ -14,7 +14,6 @@ use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::Selector;
 use flamelake_model::{DAY_MS, StatusError};
 use flamelake_query_frontend::QueryFrontend;
-use flamelake_query_frontend::blocking::run_blocking;
 use flamelake_query_frontend::check::FunctionSeriesInput;
 use flamelake_query_frontend::request::Request;
 use flamelake_query_frontend::selection::{ANY_TYPE, Detail, ResolvedSelection, StoredSelections, missing_data_notes};
@@ -27,6 +26,7 @@ use flamelake_readings::reading::{
     AggregatedProfileValue, AggregationMethod, ProfileAggregator, ProfilingPeriod, QueryResultCaveat,
 };
 use flamelake_readings::report::{AggregatedProfileReport, SourceLineCost};
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_runtime::query_memory::MemoryReservation;
 use futures::future::try_join_all;
 

@@ -8,7 +8,6 @@ use flamelake_model::function_selector::{FunctionRegex, FunctionSelector};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{ProfileId, StatusError};
-use flamelake_query_frontend::blocking::run_blocking;
 use flamelake_query_frontend::budget::ChargedTree;
 use flamelake_query_frontend::selection::ResolvedSelection;
 use flamelake_query_model::query::{FunctionSeriesQuery, SampleFilter};
@@ -21,6 +20,7 @@ use flamelake_readings::report::{AggregatedProfileReport, BinaryWithoutSymbolsRo
 use flamelake_readings::step_costs::{CostsByTimeStep, FunctionChartOptions};
 use flamelake_readings::totals::SampleFilterOutcome;
 use flamelake_readings::weighted_tree::{CallTreeStart, IntegerCallTree, tree_to_flame_graph};
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_runtime::query_memory::MemoryReservation;
 
 use super::{CheckedReadings, ProfileReportSection, rows_left_out};

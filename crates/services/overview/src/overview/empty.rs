@@ -6,7 +6,6 @@ use flamelake_config::find_most_similar;
 use flamelake_detection::overview::{EmptyResultReason, ProfileQueryDescription, SuggestedQuery};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{StatusError, label_name};
-use flamelake_query_frontend::blocking::run_blocking;
 use flamelake_query_frontend::request::Request;
 use flamelake_query_model::query::{Query, Selection, kind};
 use flamelake_readings::kind::{
@@ -15,6 +14,7 @@ use flamelake_readings::kind::{
 };
 use flamelake_readings::topic::{ProfileCategory, group_types_for_overview, profile_kind_title};
 use flamelake_readings::type_name::is_full_profile_type_id;
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_wire::request_id::TraceOrSpanId;
 
 use super::source::{KindProfiles, keep_matchers, service_of, widen_to_service, write_labels};

@@ -9,13 +9,13 @@ use flamelake_detection::overview::FirstLeadList;
 use flamelake_detection::overview::suspects::{FleetSamples, ProbeKind, SampleTime, Suspect, list_sample_times};
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{Labels, StatusError, label_name};
-use flamelake_query_frontend::blocking::run_blocking;
 use flamelake_query_frontend::request::Request;
 use flamelake_query_frontend::selection::{join_first_names, missing_data_notes};
 use flamelake_query_model::query::{Query, Selection, kind};
 use flamelake_readings::kind::EquivalentProfileTypes;
 use flamelake_readings::reading::QueryResultCaveat;
 use flamelake_readings::topic::{OWN_CODE_IN_HANDLERS_FILTER, group_types_for_overview, includes_idle_thread_time};
+use flamelake_rpc::large_answers::run_blocking;
 use futures::future::try_join_all;
 
 use super::detection::Look;

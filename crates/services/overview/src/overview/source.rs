@@ -4,13 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flamelake_detection::overview::{FunctionWithHottestLine, ProfileQueryDescription, ProfilingSetupHint};
-use flamelake_detection::watch::TimeSpan;
 use flamelake_model::function_selector::FunctionSelector;
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{Labels, SECOND_MS, StatusError, TimeRange, TimestampMs, is_gauge_profile_type, label_name};
-use flamelake_query_frontend::blocking::run_blocking;
 use flamelake_query_frontend::request::Request;
 use flamelake_query_frontend::selection::{Detail, ResolvedSelection};
 use flamelake_query_model::query::{FunctionSeriesQuery, Query, SampleFilter, Selection, kind};
@@ -23,6 +21,7 @@ use flamelake_readings::topic::{
     keep_library_frames, profile_kind_title,
 };
 use flamelake_readings::totals::{FilteredProfileAggregates, SampleFilterOutcome};
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_runtime::query_memory::MemoryReservation;
 
 use super::sdk::{SDK_LABELS, hints_for_missing_profiles, is_node_js};
@@ -238,7 +237,7 @@ impl<'a> KindProfiles<'a> {
     }
 
     /// Returns the same selection for `span`. A profile that begins at the end of the span belongs to the next one.
-    pub(super) fn during(&self, span: TimeSpan) -> Self {
+    pub(super) fn during(&self, span: TimeRange) -> Self {
         self.within(span.from_ms, (span.until_ms - 1).max(span.from_ms))
     }
 

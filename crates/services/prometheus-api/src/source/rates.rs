@@ -14,8 +14,8 @@ use flamelake_model::{
 use flamelake_promql::{
     DurationMsDisplay, PointRepresentation, SampleLoadRequest, SeriesWithSamples, TimedValue, check_sample_limit,
 };
-use flamelake_query_frontend::blocking::run_blocking;
 use flamelake_readings::reading::{ProcessPushHistory, ProfilingPeriod, RateWindows, TimeBucketWeights};
+use flamelake_rpc::large_answers::run_blocking;
 
 use super::pushes::Pushes;
 use super::{ProfileSource, selection_of};

@@ -13,7 +13,7 @@ use flamelake_promql::{
     LabelsToKeep, ObservedTimestamps, PointRepresentation, SampleLoadRequest, SeriesWithSamples, TimedValue,
     check_sample_limit,
 };
-use flamelake_query_frontend::blocking::run_blocking;
+use flamelake_rpc::large_answers::run_blocking;
 
 use super::ProfileSource;
 use super::pushes::Pushes;

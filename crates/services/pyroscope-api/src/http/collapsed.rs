@@ -5,9 +5,9 @@ use std::convert::Infallible;
 use axum::body::Body;
 use flamelake_call_tree::tree::Tree;
 use flamelake_model::StatusError;
-use flamelake_query_frontend::blocking::run_blocking;
 use flamelake_query_frontend::check::StacktracesInput;
 use flamelake_query_frontend::request::Request;
+use flamelake_rpc::large_answers::run_blocking;
 
 use crate::PyroscopeApi;
 

@@ -9,13 +9,13 @@ use axum::response::{IntoResponse as _, Response};
 use flamelake_api::google::v1::{Label, Profile};
 use flamelake_model::HOUR_MS;
 use flamelake_pprof::LABEL_MARKER_FUNCTION_NAME;
-use flamelake_query_frontend::blocking::run_blocking;
 use flamelake_query_frontend::check::{SampleFilterInput, StacktracesInput};
 use flamelake_query_frontend::http::selector::TypedSelector;
 use flamelake_query_frontend::http::{GROUP_BY_MAX, answer, with_form};
 use flamelake_query_frontend::notices::RequestHead;
 use flamelake_query_frontend::request::Request;
 use flamelake_rpc::HttpError;
+use flamelake_rpc::large_answers::run_blocking;
 use http::header;
 use prost::Message as _;
 

@@ -61,7 +61,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
             "call-tree", "comparison", "config", "detection", "frame-names", "model", "query-frontend", "query-model", "readings", "rpc",
             "runtime", "wire",
         ],
-        "prometheus-api" => &["model", "promql", "query-frontend", "query-model", "readings", "rpc", "telemetry"],
+        "prometheus-api" => &["model", "promql", "query-frontend", "query-model", "readings", "rpc", "telemetry", "wire"],
         "overview" => &[
             "api", "call-tree", "config", "detection", "model", "query-frontend", "query-model", "readings", "rpc", "runtime", "wire",
         ],
@@ -83,7 +83,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "store-gateway" => &[
             "api", "block", "call-tree", "config", "debuginfo", "model", "object-storage", "query-engine", "query-model", "rpc", "runtime",
         ],
-        "querier" => &["api", "call-tree", "catalog", "config", "model", "pprof", "query-model", "runtime"],
+        "querier" => &["api", "call-tree", "catalog", "config", "model", "pprof", "query-model", "rpc", "runtime"],
         "compactor" => &[
             "api", "block", "catalog", "config", "model", "object-storage", "query-engine", "query-model", "readings", "rpc", "runtime",
             "symbols", "wire",

@@ -22,7 +22,7 @@ use crate::function_series::TotalOfAllFunctionsAtTime;
 use crate::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey};
 use crate::query::{
     AllFunctionsTotalSeries, ExemplarCandidate, ExemplarKind, FunctionSeriesPoint, FunctionSeriesResult,
-    FunctionTimeSeries, Kind, PartialTimeSeries, PartialTimeSeriesPoint, SampleFilter, Selection, TimeSpan, kind,
+    FunctionTimeSeries, Kind, PartialTimeSeries, PartialTimeSeriesPoint, SampleFilter, Selection, kind,
 };
 
 /// A stand-in for pprof: a profile is a list of stacks of one byte each.
@@ -152,7 +152,7 @@ fn row(query: &Query, rng: &mut StdRng) -> PartialAnswer {
         }
         Kind::TimeSpan(_) => {
             let at = timestamp.to_ns();
-            PartialResult::TimeSpan((pod > 0).then_some(TimeSpan { min: at, max: at }))
+            PartialResult::TimeSpan((pod > 0).then_some(TimeRange::covering(at, at)))
         }
     };
     let excluded = if id == 0 { vec![format!("block {name}")] } else { Vec::new() };

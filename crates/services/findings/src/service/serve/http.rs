@@ -5,19 +5,17 @@ use axum::extract::{RawQuery, State};
 use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
 use flamelake_detection::finding::{Dismissal, Finding, FindingKind, FindingList, FindingState, ReleasesResponse};
-use flamelake_detection::watch::TimeSpan;
-use flamelake_model::{DAY_MS, StatusError, TenantId};
+use flamelake_model::{DAY_MS, StatusError, TenantId, TimeRange};
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_rpc::{CallerName, HttpError, RequestTenants, TenancyMode};
 use flamelake_wire::alerts::{AlertExplanation, AlertGroup, AlertReceipt, ExplanationParameters};
 use flamelake_wire::moment::{parse_duration_ms, parse_time_to_unix_ms};
-use flamelake_wire::old_commands::knows_incidents;
 use flamelake_wire::parameters::{FindingsApiParameters, parameters_from_pairs};
 use flamelake_wire::receivers::ReceiverTest;
-use http::{HeaderMap, HeaderValue};
+use http::HeaderMap;
 
 use super::answers::FindingFilter;
 use super::joined::ListedTenants;
-use crate::blocking::run_blocking;
 use crate::service::FindingsService;
 
 const LIMIT_DEFAULT: usize = 100;
@@ -49,15 +47,13 @@ impl FindingsService {
 struct Request {
     tenants: RequestTenants,
     params: FindingsApiParameters,
-    knows_incidents: bool,
 }
 
 impl Request {
     fn new(tenancy: TenancyMode, headers: &HeaderMap, RawQuery(query): RawQuery) -> Result<Self, StatusError> {
         let pairs = url::form_urlencoded::parse(query.as_deref().unwrap_or_default().as_bytes()).into_owned();
         let pairs = Vec::from_iter(pairs.filter(|(_, value)| !value.is_empty()));
-        let knows_incidents = knows_incidents(|name| headers.get(name).map(HeaderValue::as_bytes));
-        Ok(Self { tenants: tenancy.tenants(headers)?, params: parameters_from_pairs(&pairs), knows_incidents })
+        Ok(Self { tenants: tenancy.tenants(headers)?, params: parameters_from_pairs(&pairs) })
     }
 
     fn tenant(&self) -> Result<&TenantId, StatusError> {
@@ -102,14 +98,13 @@ impl Request {
             id: None,
             active: None,
             limit: self.limit()?,
-            has_incidents: self.knows_incidents,
         })
     }
 
     /// Returns the filter of `GET /api/v1/findings`, which has more parameters than the lists that follow a change.
     fn list_filter(&self, now_ms: i64) -> Result<FindingFilter<'_>, StatusError> {
         let FindingsApiParameters { id, active_from, active_until, .. } = &self.params;
-        let active = TimeSpan {
+        let active = TimeRange {
             from_ms: parse_time("active_from", active_from, i64::MIN, now_ms)?,
             until_ms: parse_time("active_until", active_until, i64::MAX, now_ms)?,
         };
@@ -190,7 +185,7 @@ async fn refresh(
     let now_ms = findings.now_ms();
     let filter = request.filter()?;
     let until_ms = parse_time("until", &request.params.until, now_ms, now_ms)?;
-    let span = TimeSpan::new(parse_time("from", &request.params.from, until_ms - DAY_MS, now_ms)?, until_ms);
+    let span = TimeRange::half_open(parse_time("from", &request.params.from, until_ms - DAY_MS, now_ms)?, until_ms);
     if span.length_ms() == 0 {
         let why = "cannot analyse an empty time range: set the parameter `from` to a past time before `until`";
         return Err(StatusError::invalid_argument(why).into());
