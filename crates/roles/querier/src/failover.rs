@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::{ClusterMemberClient, IngesterQuery, IngesterQueryApi, QueryIngesterLocator};
-use flamelake_model::query::PartialAnswer;
 use flamelake_model::{ErrorCode, StatusError};
+use flamelake_query_model::query::PartialAnswer;
 use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SharedClock;
 use tracing::debug;
@@ -152,7 +152,7 @@ impl FailoverDeadline {
     ) -> Option<Result<PartialAnswer, StatusError>> {
         for stand_in in self.ring.stand_ins(&member.name) {
             match stand_in.api.query_for(&member.name, request.clone()).await {
-                // The other ingester is unreachable too, runs a release without this method, or has no memory to load the log.
+                // The other ingester is unreachable too, cannot read that log, or has no memory to load the log.
                 Err(error) if cannot_stand_in(error.code) => {
                     debug!(member = member.name, stand_in = stand_in.name, %error, "a stand-in could not answer from the log of an unreachable ingester");
                 }

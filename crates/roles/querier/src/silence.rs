@@ -1,9 +1,9 @@
 //! A cheap check for whether a tenant has no profiles in a time range. If so, its recording rules need not be evaluated.
 
 use flamelake_api::roles::{IngesterMembershipSnapshot, ProfileAbsenceQuery};
-use flamelake_model::query::{PartialResult, Query, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TimeRange, TimestampMs, TimestampNs};
+use flamelake_query_model::query::{PartialResult, Query, Selection, kind};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 
 use crate::fan_out::FanOut;
@@ -34,7 +34,7 @@ pub(crate) async fn is_silent(fan_out: &FanOut, query: &ProfileAbsenceQuery) -> 
     let answer = ingesters.query(&plan.ingesters, &marked, &RequestView::default()).await?;
     let PartialResult::TimeSpan(span) = answer.result else { return Ok(false) };
     let is_complete = answer.stats.excluded.is_empty() && answer.stats.ring_epoch <= epoch;
-    Ok(is_complete && span.is_none_or(|span| !range.overlaps(span.min, span.max)))
+    Ok(is_complete && span.is_none_or(|span| !range.intersects(span)))
 }
 
 #[cfg(test)]

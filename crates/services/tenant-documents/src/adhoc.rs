@@ -16,18 +16,18 @@ use bytes::Bytes;
 use flamelake_api::adhocprofiles::v1;
 use flamelake_api::flamebearer::FlamebearerDocument;
 use flamelake_api::roles::UploadQuota;
+use flamelake_call_tree::flamegraph::FlameGraph;
+use flamelake_call_tree::flamegraph_diff::FlameGraphDiff;
 use flamelake_config::{FlameGraphNodeLimit, LimitsSource};
 use flamelake_detection::waste::list_cpu_waste_advice;
-use flamelake_model::flamegraph::FlameGraph;
-use flamelake_model::flamegraph_diff::FlameGraphDiff;
-use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::Bucket;
+use flamelake_query_model::stack_filter::StackFilter;
 use flamelake_readings::call_graph::{CallGraph, CallGraphLimits};
 use flamelake_readings::inverted_tree::invert_tree;
 use flamelake_readings::kind::{are_related_profile_types, conventional_profile_type_id};
-use flamelake_readings::reading::QueryResultCaveat;
-use flamelake_readings::reading::note_cpu_time_from_wall_clock;
+use flamelake_readings::reading::{QueryResultCaveat, note_cpu_time_from_wall_clock};
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_rpc::{MethodIdempotence, RequestMemoryAccount, RpcRouter};
 use flamelake_runtime::clock::SharedClock;
 
@@ -146,7 +146,7 @@ impl AdHocProfiles {
         self.quota.check(tenant, file.len() as u64).await?;
         let types = self.read(file.clone(), "").await?;
         let stored = self.store.add(tenant, &request.name, file).await?;
-        run_blocking(move || build_response(stored, &types, &v1::AdHocProfilesGetRequest::default(), nodes)).await
+        run_blocking(move || build_response(stored, &types, &v1::AdHocProfilesGetRequest::default(), nodes)).await?
     }
 
     async fn get(
@@ -157,7 +157,7 @@ impl AdHocProfiles {
         let nodes = self.nodes(tenant, request.max_nodes)?;
         let (stored, file) = self.store.get(tenant, &request.id).await?;
         let read = self.reader(file, &request.stacks)?;
-        run_blocking(move || build_response(stored, &read()?, &request, nodes)).await
+        run_blocking(move || build_response(stored, &read()?, &request, nodes)).await?
     }
 
     async fn list(&self, tenant: &TenantId) -> Result<v1::AdHocProfilesListResponse, StatusError> {
@@ -206,11 +206,11 @@ impl AdHocProfiles {
                 stacks: request.stacks,
             })
         };
-        run_blocking(work).await
+        run_blocking(work).await?
     }
 
     async fn read(&self, file: Bytes, stacks: &str) -> Result<Vec<TypeTree>, StatusError> {
-        run_blocking(self.reader(file, stacks)?).await
+        run_blocking(self.reader(file, stacks)?).await?
     }
 
     /// Returns a closure that decodes the file, to be run on a blocking thread.
@@ -270,13 +270,4 @@ fn build_response(
 
 fn json(document: &impl serde::Serialize) -> Result<String, StatusError> {
     serde_json::to_string(document).map_err(|error| StatusError::internal(error.to_string()))
-}
-
-async fn run_blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, StatusError> + Send + 'static,
-) -> Result<T, StatusError> {
-    let memory = RequestMemoryAccount::current();
-    flamelake_runtime::spawn_blocking(move || memory.run_as_current_account(work))
-        .await
-        .map_err(|error| StatusError::internal(error.to_string()))?
 }

@@ -1,6 +1,6 @@
 //! Tests what is stored and posted of incidents. `scripts/real/incidents-test.py` tests the whole job with real recordings.
 
-use flamelake_query_api::StoredFindings as _;
+use flamelake_overview::StoredFindings as _;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
@@ -196,18 +196,6 @@ async fn a_calm_tenant_is_written_once_and_an_idle_one_is_not_searched() {
     job.world.querier.claims_profiles.store(false, Ordering::Relaxed);
     job.run_in(&[], 60, &[]).await;
     assert_eq!(job.world.finder.searches.load(Ordering::Relaxed), 30);
-}
-
-#[tokio::test]
-async fn the_field_that_the_previous_release_reads_has_only_kinds_that_it_knows() {
-    let job = Job::start("", true).await;
-    job.world.store(&job.findings, &[found(FindingKind::Leak, "mail", "keep", NOW_MS)]).await;
-    job.run(1, &[("cart", "loop")]).await;
-    let stored = serde_json::to_value(job.findings.store.load(&job.world.tenant).await.unwrap().into_stored()).unwrap();
-    let list_kinds =
-        |field: &str| Vec::from_iter(stored[field].as_array().unwrap().iter().map(|it| &it["finding"]["kind"]));
-    assert_eq!(list_kinds("findings"), ["leak"]);
-    assert_eq!(list_kinds("incidents"), ["incident"]);
 }
 
 #[tokio::test]

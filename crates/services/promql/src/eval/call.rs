@@ -1,8 +1,8 @@
 //! Evaluates function calls.
 
-use flamelake_model::relabel::{RelabelConfig, RelabelRules};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{Labels, LabelsBuilder, StatusError, label_name};
+use flamelake_tenant_rules::relabel::{RelabelConfig, RelabelRules};
 
 use crate::ast::{Call, Expr};
 use crate::calendar;
@@ -36,7 +36,7 @@ pub(crate) fn call(evaluator: &Evaluator<'_>, call: &Call, steps: EvaluationTime
         Body::Math(function) => evaluator.map(vector()?, function)?,
         Body::Calendar(part) => {
             let seconds = if call.arguments.is_empty() { now(evaluator, steps)? } else { vector()? };
-            evaluator.map(seconds, |value| calendar::date(value).map_or(f64::NAN, |date| f64::from(part(&date))))?
+            evaluator.map(seconds, |value| calendar::date(value).map_or(f64::NAN, |date| f64::from(part(date))))?
         }
         Body::OverTime(what) => evaluator.windows(argument(0)?)?.over_time(what, steps, evaluator.budget)?,
         Body::Trend(trend) => {

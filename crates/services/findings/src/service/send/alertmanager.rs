@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono::{DateTime, SecondsFormat};
 use flamelake_detection::finding::Finding;
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
+use flamelake_wire::moment::format_rfc_3339;
 use serde_json::{Value, json};
 use tracing::warn;
 
@@ -212,8 +212,8 @@ impl Alert {
         let mut alert = json!({
             "labels": labels,
             "annotations": {"summary": self.row.line},
-            "startsAt": format_time(self.starts_ms.min(now_ms).min(ends_ms)),
-            "endsAt": format_time(ends_ms),
+            "startsAt": format_rfc_3339(self.starts_ms.min(now_ms).min(ends_ms)),
+            "endsAt": format_rfc_3339(ends_ms),
         });
         if let Some(details) = &self.row.details {
             alert["annotations"]["description"] = details.as_str().into();
@@ -223,8 +223,4 @@ impl Alert {
         }
         alert
     }
-}
-
-fn format_time(unix_ms: i64) -> String {
-    DateTime::from_timestamp_millis(unix_ms).unwrap_or_default().to_rfc3339_opts(SecondsFormat::Secs, true)
 }
