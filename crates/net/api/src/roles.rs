@@ -11,7 +11,7 @@ mod derived;
 mod own_code;
 mod source_maps;
 mod upload_quota;
-pub mod inquiry;
+pub mod broadcast;
 pub mod meter;
 
 pub use self::budget::{Budget, CoreUser};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_api::roles::inquiry::{
+use flamelake_api::roles::broadcast::{
     ClusterBroadcastHandler, decode_cluster_message_from_json, encode_cluster_message_as_json,
 };
 use flamelake_catalog::{CatalogError, CatalogState};

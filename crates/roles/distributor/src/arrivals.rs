@@ -1,6 +1,6 @@
 //! Tells the check for incidents what has arrived, so that it reads late profiles, and blames no service for those that were not stored.
 
-use flamelake_api::roles::inquiry::{ClusterBroadcastTopic, ClusterBroadcaster};
+use flamelake_api::roles::broadcast::{ClusterBroadcastTopic, ClusterBroadcaster};
 use flamelake_model::TenantId;
 use flamelake_wire::pushes::{Arrivals, PushOutcome};
 

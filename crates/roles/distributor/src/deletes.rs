@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::roles::inquiry::{ClusterBroadcastTopic, ClusterBroadcaster, MemberResponse};
+use flamelake_api::roles::broadcast::{ClusterBroadcastTopic, ClusterBroadcaster, MemberResponse};
 use flamelake_api::roles::{DeletedProfiles, ProfileRemovalListener};
 use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TenantId, label_name};

@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use flamelake_api::roles::inquiry::{
+use flamelake_api::roles::broadcast::{
     ClusterBroadcastHandler, ClusterBroadcastTopic, ClusterBroadcaster, decode_cluster_message_from_json,
     encode_cluster_message_as_json,
 };

@@ -16,11 +16,11 @@ mod recovery;
 mod remote;
 mod grpc;
 mod member_rpc;
-mod inquiries;
+mod broadcasts;
 
+pub use broadcasts::ClusterRequestBroadcaster;
 pub use cluster::{Cluster, ClusterConfig, ClusterDeps, LeaveRingOutcome};
 pub use grpc::GrpcMemberConnector;
-pub use inquiries::ClusterRequestBroadcaster;
 pub use lifecycle::{LifecycleError, ProcessLifecycle};
 pub use member_rpc::member_list_grpc_service;
 pub use members::LocalRingView;

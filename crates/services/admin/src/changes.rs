@@ -1,7 +1,7 @@
 //! Stores the tenants and tokens as a sequence of numbered changes. Changes are never deleted. So their numbers are never reused, and they
 //! also serve as the audit trail. Only the erasure of a tenant [rewrites](crate::redaction) them.
 
-use flamelake_api::roles::inquiry::encode_cluster_message_as_json;
+use flamelake_api::roles::broadcast::encode_cluster_message_as_json;
 use flamelake_block::meta::{add_checksum_to_json, has_valid_json_checksum};
 use flamelake_model::{ErrorCode, HasErrorCode, StatusError};
 use flamelake_object_storage::{Bucket, StorageError};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
-use flamelake_api::roles::inquiry::{
+use flamelake_api::roles::broadcast::{
     ClusterBroadcastHandler, ClusterBroadcastTopic, decode_cluster_message_from_json, encode_cluster_message_as_json,
 };
 use flamelake_config::LimitsSource as _;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::IngesterDiscoveryForDeletes;
-use flamelake_api::roles::inquiry::ClusterBroadcaster;
+use flamelake_api::roles::broadcast::ClusterBroadcaster;
 use flamelake_api::roles::meter::{DailyUsage, UsageMeter};
 use flamelake_auth::TokensFile;
 use flamelake_catalog::CatalogStore;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flamelake_api::roles::inquiry::{ClusterBroadcastTopic, ClusterBroadcaster};
+use flamelake_api::roles::broadcast::{ClusterBroadcastTopic, ClusterBroadcaster};
 use flamelake_auth::TenantList;
 use flamelake_model::{NamePattern, StatusError, TenantId, TenantLife};
 use flamelake_wire::admin::TenantState;

@@ -1,7 +1,7 @@
 //! Collects when and from which address each token was last used, from running processes and from the records that stopped processes have
 //! saved.
 
-use flamelake_api::roles::inquiry::{decode_cluster_message_from_json, encode_cluster_message_as_json};
+use flamelake_api::roles::broadcast::{decode_cluster_message_from_json, encode_cluster_message_as_json};
 use flamelake_model::{DAY_MS, StatusError};
 use flamelake_object_storage::{StorageError, StoredObjectMetadata};
 use futures::future::join_all;

@@ -10,7 +10,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::inquiry::ClusterBroadcaster;
+use flamelake_api::roles::broadcast::ClusterBroadcaster;
 use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
 use flamelake_catalog::CatalogStore;
 use flamelake_config::LimitsSource;
@@ -28,7 +28,7 @@ use self::check::minute_schedule::MinuteSchedule;
 use self::check::progress::CheckProgress;
 use self::check::reader::ProfileReader;
 use self::check::requests::Prometheus;
-use self::check::sharing::Colleagues;
+use self::check::sharing::Peers;
 use self::check::tenants::TenantListing;
 use self::keep::store::FindingStore;
 use self::send::Outbox;
@@ -108,7 +108,7 @@ pub struct FindingsService {
     pub(crate) outbox: Arc<Outbox>,
     pub(crate) minutes: Arc<MinuteSchedule>,
     pub(crate) progress: Arc<CheckProgress>,
-    pub(crate) colleagues: Arc<Colleagues>,
+    pub(crate) peers: Arc<Peers>,
     pub(crate) listing: Arc<TenantListing>,
     pub(crate) directories: Arc<Directories>,
     /// The tenants for which this process is currently running a refresh.
@@ -129,7 +129,7 @@ impl FindingsService {
             outbox: Arc::new(Outbox::new(config, deps.has_tenants)?),
             minutes: Arc::default(),
             progress: Arc::new(CheckProgress::new(Arc::clone(&deps.limits), Arc::clone(&deps.clock))),
-            colleagues: Arc::default(),
+            peers: Arc::default(),
             listing: Arc::default(),
             directories: Arc::default(),
             refreshing: Arc::default(),

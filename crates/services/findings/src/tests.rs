@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flamelake_api::roles::inquiry::{ClusterBroadcastHandler as _, ClusterBroadcastTopic, ClusterBroadcaster};
+use flamelake_api::roles::broadcast::{ClusterBroadcastHandler as _, ClusterBroadcastTopic, ClusterBroadcaster};
 use flamelake_api::roles::{
     DeletedProfiles, ProfileAbsenceQuery, ProfileQueryRunner, ProfileRemovalListener as _, ProfileTotalsQuery,
     ProfileTotalsReader, QueryPriority, SeriesGroupAggregate,
@@ -46,10 +46,10 @@ use prometheus::Registry;
 use serde_json::Value;
 
 use self::receiver::{ALERTS, Mood, TestReceiver};
-use crate::service::check::minute::{CheckMinute, MinuteTask, TenantMemory, TenantVerdicts};
+use crate::service::check::minute::{CheckMinute, MinuteTask, TenantCheckState, TenantVerdicts};
 use crate::service::check::round_schedule::WatchState;
 use crate::service::keep::document::{FindingsDocument, StoredRelease, finding_id};
-use crate::service::keep::fault::{Clues, Fault};
+use crate::service::keep::fault::{DetectorState, Fault};
 use crate::service::keep::verdict::Verdict;
 use crate::service::serve::answers::FindingFilter;
 use crate::{CheckProgress, FindingsConfig, FindingsService, FindingsServiceDeps, MinuteCheck};
@@ -116,7 +116,7 @@ struct ScriptedFinder {
 
 #[async_trait]
 impl CheckMinute for ScriptedFinder {
-    async fn check(&self, task: MinuteTask<'_>, _: &mut TenantMemory) -> Result<TenantVerdicts, StatusError> {
+    async fn check(&self, task: MinuteTask<'_>, _: &mut TenantCheckState) -> Result<TenantVerdicts, StatusError> {
         self.searches.fetch_add(1, Ordering::Relaxed);
         let faults = self.troubles.lock().get(task.tenant).cloned().unwrap_or_default();
         if task.tenant.as_str() == "shop" {
@@ -272,8 +272,8 @@ fn incident(service: &str, function: &str, since_ms: i64, seen_ms: i64) -> Fault
         found_ms: seen_ms,
         ..Finding::default()
     };
-    let mark = if function.is_empty() { "silence" } else { "rise" }.to_owned();
-    Fault { finding, clues: Clues { mark, ..Clues::default() } }
+    let badge = if function.is_empty() { "silence" } else { "rise" }.to_owned();
+    Fault { finding, detector_state: DetectorState { badge, ..DetectorState::default() } }
 }
 
 /// Returns a delete whose selector could match any service, and which has removed rows of one.
@@ -286,9 +286,9 @@ fn delete_from(id: &str, service: &str) -> DeletedProfiles {
     }
 }
 
-/// Gives each queue that is due its turn.
+/// Runs a round of each queue that is due.
 async fn send(findings: &FindingsService) {
-    join_all(findings.begin_turns()).await;
+    join_all(findings.begin_rounds()).await;
 }
 
 fn with_receivers(yaml: &str) -> Limits {
@@ -404,21 +404,21 @@ async fn an_idle_tenant_gets_no_queries_but_its_findings_expire() {
     let world = World::new();
     let findings = world.start("", true);
     let stranger = world.start("", false);
-    let mut agenda = WatchState::default();
+    let mut schedule = WatchState::default();
     world.store(&findings, &[found(FindingKind::Leak, "cart", "secret", NOW_MS)]).await;
     // The retention is 30 days, and the grace period two more.
     for _ in 0..33 {
         assert!(world.has_stored("secret").await);
-        findings.visit_owned_tenants(&mut agenda).await.unwrap();
+        findings.visit_owned_tenants(&mut schedule).await.unwrap();
         world.clock.advance(DAY);
     }
-    findings.visit_owned_tenants(&mut agenda).await.unwrap();
+    findings.visit_owned_tenants(&mut schedule).await.unwrap();
     assert!(!world.has_stored("secret").await);
     world.querier.claims_profiles.store(true, Ordering::Relaxed);
     stranger.visit_owned_tenants(&mut WatchState::default()).await.unwrap();
     assert_eq!(world.querier.queries.load(Ordering::Relaxed), 0);
     world.clock.advance(Duration::from_secs(900));
-    findings.visit_owned_tenants(&mut agenda).await.unwrap();
+    findings.visit_owned_tenants(&mut schedule).await.unwrap();
     assert_eq!(world.querier.queries.load(Ordering::Relaxed), 1);
 }
 
@@ -438,9 +438,9 @@ async fn a_retention_that_is_corrected_within_the_grace_period_erases_nothing() 
     let run = async |retention_days: u32, hours: u32| {
         let limits = Limits { retention_period: retention_days * DAY, ..Limits::default() };
         let findings = world.start_with_limits("", true, limits);
-        let mut agenda = WatchState::default();
+        let mut schedule = WatchState::default();
         for _ in 0..hours {
-            findings.visit_owned_tenants(&mut agenda).await.unwrap();
+            findings.visit_owned_tenants(&mut schedule).await.unwrap();
             world.clock.advance(DAY / 24);
         }
         let shown = findings.load_retained(&world.tenant).await.unwrap();

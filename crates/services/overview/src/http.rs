@@ -1,4 +1,4 @@
-//! The HTTP routes that return the overview of a service and the marks of all services, find the samples of a trace, and explain why a query found nothing.
+//! The HTTP routes that return the overview of a service and the badges of all services, find the samples of a trace, and explain why a query found nothing.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use axum::extract::{RawQuery, State};
 use axum::response::Response;
 use axum::routing::get;
 use axum::{Json, Router};
-use flamelake_detection::overview::{FirstLeadList, ServiceOverviewResponse};
+use flamelake_detection::overview::{BadgeList, ServiceOverviewResponse};
 use flamelake_model::{HOUR_MS, PossiblyIncompleteAnswer, StatusError};
 use flamelake_query_frontend::http::selector::split;
 use flamelake_query_frontend::http::{Params, compress_responses, json};
@@ -19,7 +19,7 @@ use flamelake_wire::request_id::{RequestIds, TraceOrSpanId};
 use tower_http::compression::CompressionLayer;
 
 use crate::Overviews;
-use crate::overview::{SharedFirstLeads, StoredFindings};
+use crate::overview::{SharedBadges, StoredFindings};
 
 #[derive(Clone)]
 struct Routes {
@@ -28,7 +28,7 @@ struct Routes {
 }
 
 impl Overviews {
-    /// Returns the routes of overviews, marks, traces and empty results.
+    /// Returns the routes of overviews, badges, traces and empty results.
     pub fn http_routes(&self, tenancy: TenancyMode, findings: Arc<dyn StoredFindings>) -> Router {
         let routes = Routes { api: self.clone(), tenancy };
         let searches = Router::new()
@@ -38,9 +38,9 @@ impl Overviews {
         let searches = compress_responses(searches).with_state(Arc::new(routes.clone()));
         let overviews = Router::new()
             .route("/api/v1/overview", get(overview))
-            .route("/api/v1/overview/marks", get(marks))
+            .route("/api/v1/overview/marks", get(badges))
             .layer(CompressionLayer::new().gzip(true).no_br().no_deflate().no_zstd())
-            .with_state(Arc::new(OverviewRoutes { routes, findings, shared_first_leads: SharedFirstLeads::default() }));
+            .with_state(Arc::new(OverviewRoutes { routes, findings, shared_badges: SharedBadges::default() }));
         searches.merge(overviews).layer(axum::middleware::from_fn(add_header))
     }
 }
@@ -54,7 +54,7 @@ impl Routes {
 struct OverviewRoutes {
     routes: Routes,
     findings: Arc<dyn StoredFindings>,
-    shared_first_leads: SharedFirstLeads,
+    shared_badges: SharedBadges,
 }
 
 /// The parameters that the routes for overviews, traces and empty results have in common.
@@ -105,28 +105,28 @@ async fn read_overview(
     Ok(overview)
 }
 
-async fn marks(
+async fn badges(
     State(state): State<Arc<OverviewRoutes>>,
     head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let OverviewRoutes { routes, findings, shared_first_leads } = &*state;
+    let OverviewRoutes { routes, findings, shared_badges } = &*state;
     let Scope { request, selector, range, .. } = Scope::new(routes, &head, &Params::new(query))?;
     let api = &routes.api;
-    // If the stored findings cannot be read, the marks can still be computed, so the request goes on.
-    let stored = Box::pin(api.read_stored_marks(&request, &selector, range.1, &**findings)).await;
-    let (mut marks, unjudged) = stored.unwrap_or_else(|_| (FirstLeadList::default(), Some(request.clone())));
+    // If the stored findings cannot be read, the badges can still be computed, so the request goes on.
+    let stored = Box::pin(api.read_stored_badges(&request, &selector, range.1, &**findings)).await;
+    let (mut badges, unjudged) = stored.unwrap_or_else(|_| (BadgeList::default(), Some(request.clone())));
     let mut excluded = request.list_excluded();
     if let Some(request) = unjudged {
         let lives = api.frontend.list_tenant_lives(&request);
-        let result = shared_first_leads.join(lives, request.shows_tenant, &selector, range, api.frontend.now().0.0);
+        let result = shared_badges.join(lives, request.shows_tenant, &selector, range, api.frontend.now().0.0);
         // Only the request that searches takes a turn in the queue.
-        let search = Box::pin(api.list_first_leads(&request, &selector, range, &**findings));
+        let search = Box::pin(api.list_badges(&request, &selector, range, &**findings));
         let computed = result.get_or_try_init(|| api.frontend.run(&request, "marks", search)).await?.clone();
-        marks = FirstLeadList::join([marks, computed.value]);
+        badges = BadgeList::join([badges, computed.value]);
         excluded = computed.excluded;
     }
-    json(PossiblyIncompleteAnswer { value: move || Ok(marks), excluded }).await
+    json(PossiblyIncompleteAnswer { value: move || Ok(badges), excluded }).await
 }
 
 async fn trace(

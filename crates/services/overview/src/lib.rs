@@ -1,4 +1,4 @@
-//! The overview of a service, the marks of the start page, and the search for a trace (docs/design/overview.md).
+//! The overview of a service, the badges of the start page, and the search for a trace (docs/design/overview.md).
 //!
 //! This crate drives the detector: it runs the queries that the rules of the crate `detection` need. It does so for a request, and each
 //! minute for the background check of the crate `findings`.

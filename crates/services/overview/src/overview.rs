@@ -12,10 +12,10 @@ mod leads;
 mod waits;
 mod incident;
 mod service_detector;
-mod first_leads;
+mod badges;
 mod tenant_service;
-mod shared_first_leads;
-mod stored_marks;
+mod shared_badges;
+mod stored_badges;
 mod trace;
 mod missing_ids;
 mod empty;
@@ -33,7 +33,7 @@ use flamelake_detection::overview::deviation::{BaselineDeviation, find_usual_lev
 use flamelake_detection::overview::grown::list_grown_functions;
 use flamelake_detection::overview::lead::LeadKind;
 use flamelake_detection::overview::{
-    EndpointOrPodCostShare, EndpointOrPodCosts, FirstLeadList, FunctionWithHottestLine, Lead, ProfileTypeOverview,
+    BadgeList, EndpointOrPodCostShare, EndpointOrPodCosts, FunctionWithHottestLine, Lead, ProfileTypeOverview,
     ProfilingSetupHint, ServiceOverviewResponse,
 };
 use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS, StatusError, TenantId, TimeRange, TimestampMs};
@@ -46,13 +46,13 @@ use flamelake_readings::report::GroupByResultRow;
 use flamelake_readings::topic::{ENDPOINT_LABELS, ProfileCategory, profile_kind_title};
 use futures::future::try_join_all;
 
-use self::detection::Look;
+use self::detection::Evaluation;
 use self::history::choose_history;
 use self::leads::write_lead;
 pub use self::records::Reading;
 use self::records::Records;
 pub use self::service_detector::{IncidentVerdict, MinuteVerdicts, ServiceDetector, ServiceMinute, TenantMinute};
-pub(crate) use self::shared_first_leads::SharedFirstLeads;
+pub(crate) use self::shared_badges::SharedBadges;
 use self::sides::Sides;
 use self::source::{KindProfiles, Measurement, service_of};
 use self::waits::find_waits;
@@ -72,8 +72,8 @@ pub trait StoredFindings: Send + Sync {
     /// Returns the open findings of a service, such as regressions and leaks, and its newest releases.
     async fn read_service(&self, tenants: &[TenantId], service: &str) -> Result<FindingsOverview, StatusError>;
 
-    /// Returns the marks of a tenant's services at present, or `None` if the background check has not judged them lately.
-    async fn read_marks(&self, tenant: &TenantId) -> Result<Option<FirstLeadList>, StatusError>;
+    /// Returns the badges of a tenant's services at present, or `None` if the background check has not judged them lately.
+    async fn read_badges(&self, tenant: &TenantId) -> Result<Option<BadgeList>, StatusError>;
 }
 
 /// The kinds of measurement that the overview of a service examines.
@@ -143,8 +143,8 @@ impl Overviews {
         let recent = Box::pin(self.list_overview_sources(request, &self.select_history(request, &selection))).await?;
         let until_ms = recent.kinds.first().map_or(end, KindProfiles::find_end_ms);
         let records = &Records::default();
-        let look = Look { kinds: &recent.kinds, records, until_ms, lasting: RECENT, listening_since_ms };
-        let verdicts = Box::pin(add_leads(&mut overview, look, &sources.kinds, &sections)).await?;
+        let evaluation = Evaluation { kinds: &recent.kinds, records, until_ms, lasting: RECENT, listening_since_ms };
+        let verdicts = Box::pin(add_leads(&mut overview, evaluation, &sources.kinds, &sections)).await?;
 
         let mut endpoints = Vec::new();
         let mut pods = Vec::new();
@@ -225,15 +225,15 @@ async fn read_sections<'a>(sources: &[KindProfiles<'a>]) -> Result<Vec<Section<'
     Ok(sections)
 }
 
-/// Adds the leads to an overview, and returns their verdicts. `look` has the kinds of measurement of the last hours, and `kinds` and
+/// Adds the leads to an overview, and returns their verdicts. `evaluation` has the kinds of measurement of the last hours, and `kinds` and
 /// `sections` those of the range.
 async fn add_leads<'a>(
     overview: &mut ServiceOverviewResponse,
-    look: Look<'a, '_>,
+    evaluation: Evaluation<'a, '_>,
     kinds: &[KindProfiles<'a>],
     sections: &[Section<'a>],
 ) -> Result<Vec<Verdict>, StatusError> {
-    let mut found = Box::pin(look.detect(&|_| true)).await?;
+    let mut found = Box::pin(evaluation.detect(&|_| true)).await?;
     for section in sections {
         let outcome = Box::pin(past::add_ended(section, kinds, &mut found)).await;
         found.failure = found.failure.or(outcome.err());
@@ -243,7 +243,7 @@ async fn add_leads<'a>(
         if !verdict.is_told_by(&overview.findings) {
             let incident = verdict.find_incident(&overview.findings);
             let verdict = verdict.with_figures_of(incident);
-            match Box::pin(write_lead(if verdict.is_ongoing { look.kinds } else { kinds }, &verdict)).await {
+            match Box::pin(write_lead(if verdict.is_ongoing { evaluation.kinds } else { kinds }, &verdict)).await {
                 Ok(lead) => {
                     let finding = incident.map(|it| it.id.clone()).unwrap_or_default();
                     overview.leads.push(Lead { finding, ..lead });
@@ -268,7 +268,7 @@ async fn add_leads<'a>(
     Ok(verdicts)
 }
 
-/// Finds the lock for which a new service has waited since its first profile. It gets no mark, because it may be usual.
+/// Finds the lock for which a new service has waited since its first profile. It gets no badge, because it may be usual.
 fn find_standing_lock(sections: &[Section<'_>]) -> Option<Lead> {
     let measured = Vec::from_iter(sections.iter().map(|section| (&section.source, &section.measured)));
     let lead = find_waits(&measured).into_iter().find(|wait| wait.is_for_lock)?.hint;

@@ -1,7 +1,7 @@
 //! Finds incidents with one test, one control and one way to name the cause (docs/design/overview.md#the-detector).
 //!
 //! 1. `grid` holds the cost of each function, for each pod and minute. `watch_list` chooses the functions. `record` keeps
-//!    what has been read for the grids, and `seams` measures how the profiles join, and `runs` follows the ids of processes.
+//!    what has been read for the grids, and `gaps` measures how the profiles join, and `runs` follows the ids of processes.
 //!    `stopped` finds the pods that died or fell idle.
 //! 2. `rise` has the test, and `growth` finds a heap that climbs. `suspicion` applies both to all pods, and chooses their baselines.
 //! 3. `stacks` holds a pod's stacks beside those of its baseline. `work` measures how the work has grown, `control` decides
@@ -15,7 +15,7 @@
 
 pub(crate) mod minutes;
 pub mod grid;
-mod seams;
+mod gaps;
 mod runs;
 pub mod record;
 pub mod watch_list;
@@ -71,7 +71,7 @@ pub(crate) const NOTABLE: f64 = 0.2;
 /// A cache has mostly filled after this many minutes.
 const FILLING: usize = 30;
 /// The profiles of one process may leave out this much time per minute. Some agents state their times in whole seconds.
-const SEAM_SLACK_MS: i64 = 2 * flamelake_model::SECOND_MS;
+const GAP_SLACK_MS: i64 = 2 * flamelake_model::SECOND_MS;
 
 /// Returns the smallest change of one pod's cost that is worth an engineer's time. It is in `value_unit`, such as `cores`.
 pub fn find_least_change(value_unit: &str) -> f64 {

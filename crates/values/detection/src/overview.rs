@@ -4,7 +4,7 @@
 //! The server writes all explanatory sentences in these responses. Each comes with a reference to the profiles that support it. Clients
 //! turn these references into links, commands or tool calls.
 //!
-//! The module [`incident`](crate::incident) finds what an overview reports. `lead` makes a mark of its verdicts, and `deviation` a band in
+//! The module [`incident`](crate::incident) finds what an overview reports. `lead` makes a badge of its verdicts, and `deviation` a band in
 //! a chart. `spread` says how far an incident reaches, and `grown` lists the functions that cost more during it. `suspects` chooses the
 //! services that a request examines.
 
@@ -244,9 +244,10 @@ pub struct ProfilingSetupHint {
 /// The response of `/api/v1/overview/marks`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "MarkList")]
-pub struct FirstLeadList {
+pub struct BadgeList {
     /// The services that have a lead at the end of the range, those with a fault first.
-    pub marks: Vec<FirstLead>,
+    #[serde(rename = "marks")]
+    pub badges: Vec<Badge>,
     /// The faults among the marks that this request has computed, as findings without an id. `/api/v1/findings` lists the stored ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<Finding>,
@@ -257,7 +258,7 @@ pub struct FirstLeadList {
 /// The first lead of a service's overview that lasts and still goes on. The overview may show a finding in its place.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Mark")]
-pub struct FirstLead {
+pub struct Badge {
     /// The value of `service_name`.
     pub service: String,
     /// The service's tenant, if the request is for several tenants.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flamelake_admin::{AdminService, AdminServiceDeps};
-use flamelake_api::roles::inquiry::ClusterBroadcastTopic;
+use flamelake_api::roles::broadcast::ClusterBroadcastTopic;
 use flamelake_api::roles::meter::UsageMeter;
 use flamelake_auth::TokensFile;
 use flamelake_ingester::Ingester;

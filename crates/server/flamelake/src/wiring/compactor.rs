@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flamelake_admin::{AdminService, TenantDirectory};
-use flamelake_api::roles::inquiry::ClusterBroadcastTopic;
+use flamelake_api::roles::broadcast::ClusterBroadcastTopic;
 use flamelake_cluster::LocalRingView;
 use flamelake_compactor::{
     Compactor, CompactorDeps, CompactorIndexAndCount, TenantOwnership, compactor_status_grpc_service,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flamelake_api::roles::IngesterAppendApi;
-use flamelake_api::roles::inquiry::ClusterBroadcastTopic;
+use flamelake_api::roles::broadcast::ClusterBroadcastTopic;
 use flamelake_debuginfo::DebugInfoUploads;
 use flamelake_distributor::{Distributor, DistributorCountFn, DistributorDeps, IngesterRouter, IngesterRouterDeps};
 use flamelake_ring::ClusterRole;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flamelake_admin::{TenantDirectory, list_unflushed_tenants};
 use flamelake_analysis_api::AnalysisApi;
 use flamelake_api::roles::StoreGatewayApi;
-use flamelake_api::roles::inquiry::ClusterBroadcastTopic;
+use flamelake_api::roles::broadcast::ClusterBroadcastTopic;
 use flamelake_cluster::LocalRingView;
 use flamelake_distributor::read_arrivals;
 use flamelake_findings::{FindingsService, FindingsServiceDeps, MinuteCheck, ShouldCheckTenantFn};

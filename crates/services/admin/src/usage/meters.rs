@@ -6,7 +6,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use flamelake_api::roles::inquiry::{decode_cluster_message_from_json, encode_cluster_message_as_json};
+use flamelake_api::roles::broadcast::{decode_cluster_message_from_json, encode_cluster_message_as_json};
 use flamelake_api::roles::meter::DailyUsage;
 use flamelake_model::{StatusError, TenantId};
 use futures::future::try_join_all;

@@ -1,13 +1,13 @@
 //! Brings each receiver up to date with the findings (docs/design/life.md#sending).
 //!
-//! `receiver` lists where a tenant's findings go, `wishes` which of them, and `news` what each receiver lacks. Each address has a `queue`, which is emptied in the
-//! way of a `chat` or of an `alertmanager`. Both `post` over HTTP, and store a `receipt`.
+//! `receiver` lists where a tenant's findings go, `filter` which of them, and `notification` what is pending for each receiver. Each address has a
+//! `queue`, which is emptied in the way of a `chat` or of an `alertmanager`. Both `post` over HTTP, and store a `receipt`.
 
 mod receiver;
-mod wishes;
-mod news;
+mod filter;
+mod notification;
 mod queue;
-mod turn;
+mod round;
 mod chat;
 mod message;
 mod alertmanager;

@@ -1,9 +1,9 @@
-//! Answers the HTTP API. Lists and marks are views of the stored findings, and decide nothing.
+//! Answers the HTTP API. Lists and badges are views of the stored findings, and decide nothing.
 
 mod http;
 pub(crate) mod answers;
 mod joined;
-mod marks;
+mod badges;
 mod dismissals;
 pub(crate) mod alerts;
 mod directory;

@@ -23,7 +23,7 @@ impl Team {
         Self { world, findings, chat }
     }
 
-    /// Checks one minute, in which `s0` is busy in the `function` if there is one. Then it posts the `alerts`, and sends the news.
+    /// Checks one minute, in which `s0` is busy in the `function` if there is one. Then it posts the `alerts`, and sends the notifications.
     async fn play(&self, function: Option<&str>, alerts: &[PostedAlert]) -> AlertReceipt {
         let faults = Vec::from_iter(function.map(|name| incident("s0", name, NOW_MS, self.findings.now_ms())));
         *self.world.finder.troubles.lock() = [(self.world.tenant.clone(), faults)].into();

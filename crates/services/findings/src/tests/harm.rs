@@ -4,7 +4,7 @@ use flamelake_detection::finding::Harm;
 
 use super::*;
 
-/// Stores one minute of an incident in `main.reserve`, and sends its news.
+/// Stores one minute of an incident in `main.reserve`, and sends its notifications.
 async fn report(world: &World, findings: &FindingsService, harm: Option<Harm>) -> Finding {
     let mut fault = incident("cart", "main.reserve", NOW_MS, findings.now_ms());
     fault.finding.harm = harm;

@@ -58,16 +58,16 @@ async fn an_incident_is_listed_and_resolved_but_wakes_nobody_who_has_not_asked()
     let job = Job::start("", false).await;
     job.run(2, &[("cart", "loop")]).await;
     assert_eq!(job.list_states().await, [FindingState::Open]);
-    let marks = job.findings.read_marks(&job.world.tenant).await.unwrap().unwrap().marks;
-    assert_eq!((marks.len(), &*marks[0].kind, &*marks[0].function), (1, "rise", "loop"));
+    let badges = job.findings.read_badges(&job.world.tenant).await.unwrap().unwrap().badges;
+    assert_eq!((badges.len(), &*badges[0].kind, &*badges[0].function), (1, "rise", "loop"));
     let gauge = job.findings.deps.registry.gather().into_iter().find(|it| it.name() == "flamelake_findings_open");
     assert!(gauge.is_none() && job.receiver.list_messages().is_empty());
 
     job.run(1, &[]).await;
     assert_eq!(job.list_states().await, [FindingState::Resolved]);
-    assert_eq!(job.findings.read_marks(&job.world.tenant).await.unwrap().unwrap().marks, []);
+    assert_eq!(job.findings.read_badges(&job.world.tenant).await.unwrap().unwrap().badges, []);
     job.world.clock.advance(Duration::from_secs(3600));
-    assert_eq!(job.findings.read_marks(&job.world.tenant).await.unwrap(), None);
+    assert_eq!(job.findings.read_badges(&job.world.tenant).await.unwrap(), None);
 }
 
 #[tokio::test]
@@ -151,7 +151,7 @@ async fn a_regression_that_explains_an_incident_takes_its_place_and_is_not_told_
     assert_eq!((listed.len(), listed[0].kind, &listed[0].replaces), (1, FindingKind::Regression, &vec![incident.id]));
     assert_eq!(job.receiver.list_messages().len(), 1);
 
-    // The slower check sees the end later. Only if it still sees the cost hours after that is the regression news.
+    // The slower check sees the end later. Only if it still sees the cost hours after that is the regression sent.
     job.run(30, &[]).await;
     for (minutes, lines) in [(120, 2), (1, 3)] {
         job.world.store(&job.findings, &[found(FindingKind::Regression, "cart", "loop", job.findings.now_ms())]).await;
@@ -168,7 +168,7 @@ async fn a_failed_check_resolves_nothing_and_a_delete_removes_the_names() {
     job.run(300, &[]).await;
     job.findings.watch_tenant(&job.world.tenant).await.unwrap();
     assert_eq!(job.list_states().await, [FindingState::Open]);
-    assert_eq!(job.findings.read_marks(&job.world.tenant).await.unwrap().unwrap().notes.len(), 1);
+    assert_eq!(job.findings.read_badges(&job.world.tenant).await.unwrap().unwrap().notes.len(), 1);
 
     // This check has read the profiles before the delete, and ends after it.
     let World { finder, tenant, .. } = &job.world;

@@ -41,7 +41,7 @@ struct Known {
     ends: Option<i64>,
     dismissed_until: i64,
     is_open_in_chat: bool,
-    is_worse_than_told: bool,
+    is_worse_than_notified: bool,
 }
 
 struct Story {
@@ -99,18 +99,22 @@ impl Case {
     }
 
     fn to_fault(&self, minute: i64) -> Option<Fault> {
-        let Fault { finding, clues } = incident(self.service, self.function, to_ms(self.since?), to_ms(minute));
+        let Fault { finding, detector_state } =
+            incident(self.service, self.function, to_ms(self.since?), to_ms(minute));
         let id =
             if self.kind.is_incident() { String::new() } else { finding_id(self.kind, self.service, self.function) };
         let amount = 4_f64.powi(self.level);
-        Some(Fault { finding: Finding { id, kind: self.kind, trouble: self.trouble, amount, ..finding }, clues })
+        Some(Fault {
+            finding: Finding { id, kind: self.kind, trouble: self.trouble, amount, ..finding },
+            detector_state,
+        })
     }
 
     fn learn_truth(&mut self, minute: i64, is_service_dismissed: bool) {
         if self.since.is_some() {
             let known = self.known.get_or_insert(Known { level: self.level, ..Known::default() });
             if known.level < self.level {
-                known.is_worse_than_told = true;
+                known.is_worse_than_notified = true;
                 known.dismissed_until = 0;
             }
             known.level = self.level;
@@ -243,12 +247,12 @@ impl Story {
             let Some(known) = &mut case.known else { continue };
             let start = match known.is_open_in_chat {
                 false if is_active => "•",
-                true if is_active && known.is_worse_than_told => "• Much worse:",
+                true if is_active && known.is_worse_than_notified => "• Much worse:",
                 true if known.ends.is_some_and(|ends| ends <= self.minute) => "✓ Resolved, recovered:",
                 _ => continue,
             };
             known.is_open_in_chat = is_active;
-            known.is_worse_than_told = false;
+            known.is_worse_than_notified = false;
             expected.push(format!("{start} {name}"));
         }
         let messages = chat.list_messages();

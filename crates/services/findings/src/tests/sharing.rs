@@ -29,7 +29,7 @@ async fn both_checks_of_a_calm_tenant_take_less_than_a_request_in_a_minute() {
     let findings = world.start("", true);
     world.set_faults(Vec::new());
     world.store(&findings, &[found(FindingKind::Advice, "cart", "advised", NOW_MS)]).await;
-    let mut agenda = WatchState::default();
+    let mut schedule = WatchState::default();
     let mut first = 0;
     for minute in 0..130 {
         if minute == 10 {
@@ -38,7 +38,7 @@ async fn both_checks_of_a_calm_tenant_take_less_than_a_request_in_a_minute() {
         world.clock.advance(MINUTE);
         findings.check_for_incidents().await;
         if minute % 5 == 4 {
-            findings.visit_owned_tenants(&mut agenda).await.unwrap();
+            findings.visit_owned_tenants(&mut schedule).await.unwrap();
         }
     }
     let requests = world.count_requests() - first;
@@ -55,12 +55,12 @@ async fn no_service_is_called_calm_while_the_part_of_a_querier_is_missing() {
     let [one, other] = [world.start("", true), world.start("", true)];
     world.set_faults(Vec::new());
     one.check_for_incidents().await;
-    assert_eq!(other.read_marks(&world.tenant).await.unwrap(), None);
+    assert_eq!(other.read_badges(&world.tenant).await.unwrap(), None);
 
     other.check_for_incidents().await;
     let checked = one.list_findings(&world.tenant, EVERYTHING).await.unwrap().checked;
     assert_eq!(checked.services_for_incidents, 2 * 300);
-    assert_eq!(one.read_marks(&world.tenant).await.unwrap().unwrap().marks, []);
+    assert_eq!(one.read_badges(&world.tenant).await.unwrap().unwrap().badges, []);
 }
 
 #[tokio::test]
@@ -70,11 +70,11 @@ async fn a_check_from_before_a_delete_is_not_shown() {
     world.set_faults(Vec::new());
     findings.check_for_incidents().await;
     findings.store.erase(&world.tenant, &delete_from("first", "cart")).await.unwrap();
-    assert_eq!(findings.read_marks(&world.tenant).await.unwrap(), None);
+    assert_eq!(findings.read_badges(&world.tenant).await.unwrap(), None);
 
     world.clock.advance(MINUTE);
     findings.check_for_incidents().await;
-    assert!(findings.read_marks(&world.tenant).await.unwrap().is_some());
+    assert!(findings.read_badges(&world.tenant).await.unwrap().is_some());
 }
 
 #[tokio::test]

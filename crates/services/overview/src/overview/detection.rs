@@ -17,7 +17,7 @@ use flamelake_readings::reading::QueryResultCaveat;
 use flamelake_readings::topic::{ProfileCategory, is_lock_wait_measurement};
 use flamelake_rpc::large_answers::run_blocking;
 
-use super::history::{Moment, choose_history};
+use super::history::{EvaluationPoint, choose_history};
 use super::records::Records;
 use super::source::KindProfiles;
 
@@ -43,7 +43,7 @@ enum Watched {
 }
 
 /// A moment of a service that is to be judged.
-pub(super) struct Look<'a, 'b> {
+pub(super) struct Evaluation<'a, 'b> {
     /// All kinds of measurement of the service. The first is the main one, which is CPU time if the service sends it.
     pub(super) kinds: &'b [KindProfiles<'a>],
     pub(super) records: &'b Records,
@@ -61,9 +61,9 @@ impl Detection {
     }
 }
 
-impl<'a> Look<'a, '_> {
-    fn moment(&self) -> Moment<'_> {
-        Moment { until_ms: self.until_ms, records: self.records }
+impl<'a> Evaluation<'a, '_> {
+    fn moment(&self) -> EvaluationPoint<'_> {
+        EvaluationPoint { until_ms: self.until_ms, records: self.records }
     }
 
     /// Judges the kinds that `is_chosen` accepts.
@@ -186,13 +186,13 @@ impl<'a> Look<'a, '_> {
     async fn find_outage(&self, History { today, days, .. }: &History) -> Result<Option<Verdict>, StatusError> {
         let mut others = Vec::new();
         // Another agent may send the heaps, without a pause while the process is idle.
-        if today.has_seams() || !today.shows_all_gaps() && self.find_heap().is_some() {
+        if today.has_gaps() || !today.shows_all_gaps() && self.find_heap().is_some() {
             for kind in &self.kinds[1..] {
                 others
                     .extend(kind.read_grid(self.moment(), today.span).await?.filter(|other| other.span == today.span));
             }
         }
-        if today.has_seams() || others.iter().any(Grid::has_seams) {
+        if today.has_gaps() || others.iter().any(Grid::has_gaps) {
             let last_heaps = self.read_last_heaps(today.span).await?;
             let Self { listening_since_ms, .. } = *self;
             let last_heaps = last_heaps.as_ref();

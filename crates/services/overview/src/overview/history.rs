@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flamelake_detection::incident::HISTORY;
-use flamelake_detection::incident::grid::{Grid, Measure, PodId, PodLabels, Stretch};
+use flamelake_detection::incident::grid::{Grid, Measure, PodId, PodInterval, PodLabels};
 use flamelake_detection::incident::record::Record;
-use flamelake_detection::incident::stacks::StretchStacks;
+use flamelake_detection::incident::stacks::PodIntervalStacks;
 use flamelake_detection::incident::watch_list::WatchList;
 use flamelake_model::function_selector::FunctionSelector;
 use flamelake_model::label_meaning::WellKnownLabelKind;
@@ -32,7 +32,7 @@ pub(super) fn choose_history(until_ms: i64) -> TimeRange {
 
 /// The moment that is judged, with what has been read for it.
 #[derive(Clone, Copy)]
-pub(super) struct Moment<'a> {
+pub(super) struct EvaluationPoint<'a> {
     pub(super) until_ms: i64,
     pub(super) records: &'a Records,
 }
@@ -67,7 +67,7 @@ impl KindProfiles<'_> {
             .fold(self.clone(), |profiles, (label, value)| profiles.with_label(label, value))
     }
 
-    pub(super) fn of_stretch(&self, Stretch { pod, span, .. }: &Stretch) -> Self {
+    pub(super) fn of_interval(&self, PodInterval { pod, span, .. }: &PodInterval) -> Self {
         let PodLabels { name, version, .. } = self.find_pod_labels();
         let labels = name.zip(Some(&pod.name)).into_iter().chain(version.zip(Some(&pod.version)));
         labels
@@ -75,7 +75,11 @@ impl KindProfiles<'_> {
     }
 
     /// Returns the totals of each pod in the whole minutes of `span`, as far as the look-back limit allows.
-    pub(super) async fn read_grid(&self, moment: Moment<'_>, span: TimeRange) -> Result<Option<Grid>, StatusError> {
+    pub(super) async fn read_grid(
+        &self,
+        moment: EvaluationPoint<'_>,
+        span: TimeRange,
+    ) -> Result<Option<Grid>, StatusError> {
         // The limit moves on while the queries run, so the grid keeps a minute's distance from it.
         let mut minutes = (span.from_ms..span.until_ms).step_by(MINUTE_MS as usize);
         let Some(from_ms) = minutes.find(|from_ms| self.can_read(*from_ms - MINUTE_MS)) else { return Ok(None) };
@@ -109,14 +113,14 @@ impl KindProfiles<'_> {
         Ok(grid)
     }
 
-    fn to_record_key(&self, moment: Moment<'_>, span: TimeRange) -> RecordKey {
+    fn to_record_key(&self, moment: EvaluationPoint<'_>, span: TimeRange) -> RecordKey {
         let profiles = (self.kind.name.clone(), self.selection.selector.to_string());
         RecordKey { profiles, age_ms: choose_history(moment.until_ms).until_ms - span.until_ms }
     }
 
     async fn read_record(
         &self,
-        moment: Moment<'_>,
+        moment: EvaluationPoint<'_>,
         span: TimeRange,
         senders: Option<Arc<KnownSenders>>,
     ) -> Result<Option<KeptRecord>, StatusError> {
@@ -166,7 +170,7 @@ impl KindProfiles<'_> {
     /// Returns those `functions` that cost enough for a rise in a single pod. This reads only the last `minutes` of a grid.
     pub(super) async fn list_costly(
         &self,
-        moment: Moment<'_>,
+        moment: EvaluationPoint<'_>,
         grid: &Grid,
         functions: &BTreeSet<String>,
         minutes: usize,
@@ -185,7 +189,7 @@ impl KindProfiles<'_> {
     /// Returns a grid of [`Self::read_grid`] with the costs of `functions`.
     pub(super) async fn add_functions(
         &self,
-        moment: Moment<'_>,
+        moment: EvaluationPoint<'_>,
         mut grid: Grid,
         functions: &BTreeSet<String>,
     ) -> Result<Grid, StatusError> {
@@ -252,14 +256,15 @@ impl KindProfiles<'_> {
     pub(super) async fn read_stacks(
         &self,
         request: &Request,
-        stretch: &Stretch,
-    ) -> Result<(StretchStacks, MemoryReservation), StatusError> {
-        let profiles = self.of_stretch(stretch);
+        interval: &PodInterval,
+    ) -> Result<(PodIntervalStacks, MemoryReservation), StatusError> {
+        let profiles = self.of_interval(interval);
         let own = profiles.with_term("own").list_functions(request).await?;
         let libraries = profiles.with_term("show=origin:library").list_functions(request).await?;
         let (tree, charge) = profiles.select_samples(request)?.tree().await?;
         let tree = tree.into_integer_tree().tree;
-        let mut stacks = StretchStacks { tree, total: stretch.total, own, libraries, ..StretchStacks::default() };
+        let mut stacks =
+            PodIntervalStacks { tree, total: interval.total, own, libraries, ..PodIntervalStacks::default() };
         if stacks.lacks_own_code() {
             let by_line = profiles.select_samples(request)?.refilter(|filter| {
                 Arc::make_mut(filter.stacks.get_or_insert_default()).granularity = FrameGranularity::Position;

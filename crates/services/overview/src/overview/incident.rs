@@ -1,4 +1,4 @@
-//! Turns what the detector has found in a service into its mark and, for a fault, into a finding.
+//! Turns what the detector has found in a service into its badge and, for a fault, into a finding.
 
 use std::collections::BTreeSet;
 
@@ -9,37 +9,37 @@ use flamelake_detection::finding::{
 use flamelake_detection::incident::ranking::rank_verdicts;
 use flamelake_detection::incident::sentence::join_names;
 use flamelake_detection::incident::verdict::{Symptom, Verdict};
-use flamelake_detection::overview::FirstLead;
+use flamelake_detection::overview::Badge;
 use flamelake_model::{Labels, StatusError, TimeRange};
 use flamelake_query_model::query::{Query, kind};
 
 use super::leads::Evidence;
 use super::source::KindProfiles;
 
-/// The mark of a service that a request has judged.
-pub(super) struct MarkedService {
-    pub(super) mark: FirstLead,
+/// The badge of a service that a request has judged.
+pub(super) struct BadgedService {
+    pub(super) badge: Badge,
     /// The same as a finding without an id, if it is a fault.
     pub(super) incident: Option<Finding>,
 }
 
 /// Returns what goes on in a service. `kinds` are its kinds of measurement, and `known` is what is stored of it.
-pub(super) async fn mark_service(
+pub(super) async fn find_service_badge(
     service: &str,
     kinds: &[KindProfiles<'_>],
     verdicts: Vec<Verdict>,
     known: &FindingsOverview,
-) -> Result<Option<MarkedService>, StatusError> {
+) -> Result<Option<BadgedService>, StatusError> {
     let verdicts = rank_verdicts(verdicts, &known.newest_releases);
-    let Some((mark, verdict)) = FirstLead::choose(service, &verdicts, &known.open_findings) else { return Ok(None) };
-    let incident = if mark.is_fault { Some(Box::pin(write_finding(kinds, &mark, verdict)).await?) } else { None };
+    let Some((badge, verdict)) = Badge::choose(service, &verdicts, &known.open_findings) else { return Ok(None) };
+    let incident = if badge.is_fault { Some(Box::pin(write_finding(kinds, &badge, verdict)).await?) } else { None };
     let incident = incident.map(|finding| Finding { scope: Some(finding.find_scope()), ..finding });
-    Ok(Some(MarkedService { mark, incident }))
+    Ok(Some(BadgedService { badge, incident }))
 }
 
 pub(super) async fn write_finding(
     kinds: &[KindProfiles<'_>],
-    mark: &FirstLead,
+    badge: &Badge,
     verdict: &Verdict,
 ) -> Result<Finding, StatusError> {
     let evidence = Evidence::find(kinds, verdict)?;
@@ -51,20 +51,20 @@ pub(super) async fn write_finding(
     Ok(Finding {
         kind: if matches!(verdict.symptom, Symptom::Breaks(_)) { FindingKind::Restarts } else { FindingKind::Incident },
         trouble: verdict.trouble_kind(),
-        harm: mark.harm,
-        service: mark.service.clone(),
-        title: mark.service.clone(),
+        harm: badge.harm,
+        service: badge.service.clone(),
+        title: badge.service.clone(),
         version: verdict.compared.as_ref().map(|(_, [_, now])| now.pod.version.clone()).unwrap_or_default(),
         profile_type: evidence.kind.kind.types[0].clone(),
         labels: keep_routing_labels(
             &read_common_labels(evidence.sides.as_ref().map_or(&affected, |_| candidate)).await?,
         ),
-        function: mark.function.clone(),
+        function: badge.function.clone(),
         other_functions: verdict.cause.callees.clone(),
         place,
         process: join_names(&verdict.pods),
-        summary: mark.text.clone(),
-        change: mark.change.clone(),
+        summary: badge.text.clone(),
+        change: badge.change.clone(),
         chart: Some(verdict.chart.clone()),
         amount: verdict.now - verdict.before,
         usual: Some(verdict.before),
@@ -80,7 +80,7 @@ pub(super) async fn write_finding(
                 .filter(|_| !evidence.is_all_new())
                 .map(|it| to_scope("before", &it.baseline)),
             candidate: to_scope("now", candidate),
-            timeline: Some(to_scope(&mark.service, &timeline)),
+            timeline: Some(to_scope(&badge.service, &timeline)),
             stacks: candidate.destination().stacks,
             process_labels: timeline.find_pod_label().map(str::to_owned).into_iter().collect(),
             ..FindingEvidence::default()

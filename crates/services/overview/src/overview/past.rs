@@ -6,7 +6,7 @@ use flamelake_detection::incident::{RECENT, find_least_change};
 use flamelake_model::{MINUTE_MS, StatusError, TimeRange};
 
 use super::Section;
-use super::detection::{Detection, Look};
+use super::detection::{Detection, Evaluation};
 use super::history::choose_history;
 use super::records::Records;
 use super::source::KindProfiles;
@@ -28,8 +28,8 @@ pub(super) async fn add_ended<'a>(
         }
         let records = &Records::default();
         let until_ms = span.until_ms.min(source.find_end_ms());
-        let look = Look { kinds, records, until_ms, lasting, listening_since_ms: None };
-        let then = Box::pin(look.detect(&|kind| kind.kind == source.kind)).await?;
+        let evaluation = Evaluation { kinds, records, until_ms, lasting, listening_since_ms: None };
+        let then = Box::pin(evaluation.detect(&|kind| kind.kind == source.kind)).await?;
         let ended = then.verdicts.into_iter().filter(|verdict| verdict.is_worth_recalling());
         found.verdicts.extend(ended.map(|verdict| Verdict { is_ongoing: false, ..verdict }));
         found.failure = found.failure.take().or(then.failure);

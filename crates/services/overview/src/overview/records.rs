@@ -1,4 +1,4 @@
-//! Keeps what the detector has read of one service. A request uses it for one *look*, which is one run of the detector. The background
+//! Keeps what the detector has read of one service. A request uses it for one *evaluation*, which is one run of the detector. The background
 //! check keeps it from minute to minute, and then reads only what is new (docs/design/findings.md#records).
 
 use std::collections::BTreeMap;
@@ -11,22 +11,22 @@ use flamelake_query_frontend::request::KnownSenders;
 use flamelake_wire::pushes::LateProfiles;
 use parking_lot::Mutex;
 
-/// A profile of a process counts until the next one, which can be this much later. So each look reads this time again, and as much before
+/// A profile of a process counts until the next one, which can be this much later. So each evaluation reads this time again, and as much before
 /// it.
 const PROFILE_GAP_MS: i64 = 5 * MINUTE_MS;
 /// Yesterday is read in pieces of this length.
 const YESTERDAY_PIECE_MS: i64 = 2 * HOUR_MS;
 /// The days before it are needed only while something has risen, so they are read only this far ahead.
 const AHEAD_MS: i64 = 15 * MINUTE_MS;
-/// Profiles that have no levels by the minute are tried again after this many looks.
-const LOOKS_PER_RETRY: u64 = 15;
+/// Profiles that have no levels by the minute are tried again after this many evaluations.
+const EVALUATIONS_PER_RETRY: u64 = 15;
 
-/// What a look of the background check reads.
+/// What an evaluation of the background check reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reading {
     /// All that a request would read.
     Full,
-    /// The minutes since the last look.
+    /// The minutes since the last evaluation.
     New {
         /// The start of the oldest profile that has arrived late in those minutes.
         late_ms: Option<i64>,
@@ -53,10 +53,10 @@ pub(super) struct KeptRecord {
 struct Entry {
     /// `None` if the profiles have no levels by the minute.
     kept: Option<KeptRecord>,
-    /// The number of the last look that has used the record.
-    look: u64,
-    /// The number of the last look that has read profiles for it.
-    read_look: u64,
+    /// The number of the last evaluation that has used the record.
+    evaluation: u64,
+    /// The number of the last evaluation that has read profiles for it.
+    read_evaluation: u64,
 }
 
 /// What must be read so that a record covers a span.
@@ -74,7 +74,7 @@ pub(super) enum Plan {
 #[derive(Debug, Default)]
 pub(super) struct Records {
     entries: Mutex<BTreeMap<RecordKey, Entry>>,
-    look: u64,
+    evaluation: u64,
     /// `None` in a request.
     reading: Option<Reading>,
     /// Spreads the services' reads of yesterday over time.
@@ -88,11 +88,11 @@ impl Records {
         Self { seed, ..Self::default() }
     }
 
-    /// Prepares the records for a new look of the background check.
-    pub(super) fn begin_look(&mut self, reading: Reading) {
-        let last = self.look;
-        self.entries.get_mut().retain(|_, entry| entry.look == last);
-        self.look += 1;
+    /// Prepares the records for a new evaluation of the background check.
+    pub(super) fn begin_evaluation(&mut self, reading: Reading) {
+        let last = self.evaluation;
+        self.entries.get_mut().retain(|_, entry| entry.evaluation == last);
+        self.evaluation += 1;
         self.reading = Some(reading);
         *self.has_new_label.get_mut() &= reading != Reading::Full;
     }
@@ -117,7 +117,7 @@ impl Records {
         let whole = Plan::Whole(TimeRange::half_open(span.from_ms, span.until_ms + self.choose_ahead_ms(key, span)));
         let mut entries = self.entries.lock();
         let Some(entry) = entries.get_mut(key) else { return whole };
-        let is_current = std::mem::replace(&mut entry.look, self.look) == self.look;
+        let is_current = std::mem::replace(&mut entry.evaluation, self.evaluation) == self.evaluation;
         // The minutes before this time are as the record has them.
         let trusted_ms = match self.reading {
             _ if is_current => i64::MAX,
@@ -125,7 +125,7 @@ impl Records {
             Some(Reading::Full) | None => i64::MIN,
         };
         let Some(KeptRecord { record, .. }) = &entry.kept else {
-            let is_due = trusted_ms == i64::MIN || self.look >= entry.read_look + LOOKS_PER_RETRY;
+            let is_due = trusted_ms == i64::MIN || self.evaluation >= entry.read_evaluation + EVALUATIONS_PER_RETRY;
             return if is_due { whole } else { Plan::Nothing };
         };
         let known = record.span();
@@ -147,7 +147,7 @@ impl Records {
         Plan::Newest { read: TimeRange::half_open(span.from_ms.max(from_ms - context_ms), span.until_ms), from_ms }
     }
 
-    /// Earlier days do not change, so the background check reads them for many looks at once.
+    /// Earlier days do not change, so the background check reads them for many evaluations at once.
     fn choose_ahead_ms(&self, key: &RecordKey, span: TimeRange) -> i64 {
         if self.reading.is_none() || key.age_ms == 0 {
             return 0;
@@ -159,7 +159,7 @@ impl Records {
         (i64::from(self.seed) * AHEAD_MS - span.until_ms).rem_euclid(YESTERDAY_PIECE_MS)
     }
 
-    /// Takes a record out, so that it can be changed on another thread. If it is not put back, the next look reads it in full.
+    /// Takes a record out, so that it can be changed on another thread. If it is not put back, the next evaluation reads it in full.
     pub(super) fn take(&self, key: &RecordKey) -> Option<KeptRecord> {
         let mut entries = self.entries.lock();
         entries.get(key)?.kept.as_ref()?;
@@ -167,7 +167,7 @@ impl Records {
     }
 
     pub(super) fn put(&self, key: RecordKey, kept: Option<KeptRecord>) {
-        self.entries.lock().insert(key, Entry { kept, look: self.look, read_look: self.look });
+        self.entries.lock().insert(key, Entry { kept, evaluation: self.evaluation, read_evaluation: self.evaluation });
     }
 
     pub(super) fn memory_bytes(&self) -> usize {

@@ -10,7 +10,7 @@ use flamelake_detection::incident::RECENT;
 use flamelake_detection::incident::grid::Grid;
 use flamelake_detection::incident::ranking::{group_by_trouble, list_current, rank_verdicts};
 use flamelake_detection::incident::recovery::{RECOVERY_WINDOW_MS, RecoveryTest};
-use flamelake_detection::overview::FirstLead;
+use flamelake_detection::overview::Badge;
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, StatusError, TenantId, TimeRange, TimestampMs, label_name};
 use flamelake_query_frontend::request::Request;
@@ -18,8 +18,8 @@ use flamelake_query_frontend::waiting_room::Seat;
 use flamelake_query_model::query::{Query, Selection, kind};
 use flamelake_runtime::boxed;
 
-use super::detection::Look;
-use super::history::{Moment, choose_history};
+use super::detection::Evaluation;
+use super::history::{EvaluationPoint, choose_history};
 use super::incident::write_finding;
 use super::records::{Reading, Records};
 use super::source::{KindProfiles, KnownKind};
@@ -58,7 +58,7 @@ pub struct MinuteVerdicts {
     /// One verdict for each trouble, the most telling first.
     pub incidents: Vec<IncidentVerdict>,
     /// The harmless reason for a higher cost, if there is no incident.
-    pub note: Option<FirstLead>,
+    pub note: Option<Badge>,
     /// A failed query, which may have hidden a fault.
     pub failure: Option<StatusError>,
 }
@@ -68,8 +68,8 @@ pub struct MinuteVerdicts {
 pub struct IncidentVerdict {
     /// The figures, without an id.
     pub finding: Finding,
-    /// The kind of its mark.
-    pub mark: String,
+    /// The kind of its badge.
+    pub badge: String,
     /// What would show that it is over.
     pub recovery: RecoveryTest,
 }
@@ -163,10 +163,11 @@ impl ServiceDetector {
             self.kinds = sources.kinds.into_iter().map(KindProfiles::into_known).collect();
         }
         let kinds = Vec::from_iter(self.kinds.iter().map(|kind| kind.open(api, request, &selection)));
-        self.records.begin_look(reading);
+        self.records.begin_evaluation(reading);
         let listening_since_ms = known.listening_since_ms;
-        let look = Look { kinds: &kinds, records: &self.records, until_ms, lasting: RECENT, listening_since_ms };
-        Box::pin(write_verdicts(&self.service, look, known)).await
+        let evaluation =
+            Evaluation { kinds: &kinds, records: &self.records, until_ms, lasting: RECENT, listening_since_ms };
+        Box::pin(write_verdicts(&self.service, evaluation, known)).await
     }
 
     /// Reads the costs that a `test` needs. Returns `None` if the service no longer has that kind of measurement.
@@ -181,7 +182,7 @@ impl ServiceDetector {
         let selection = own.minute.select_service(request, &self.service);
         let kinds = Vec::from_iter(self.kinds.iter().map(|kind| kind.open(api, request, &selection)));
         let Some(kind) = kinds.iter().find(|it| it.kind.name == test.measurement) else { return Ok(None) };
-        let moment = Moment { until_ms, records: &Records::default() };
+        let moment = EvaluationPoint { until_ms, records: &Records::default() };
         let span = TimeRange::half_open(until_ms - RECOVERY_WINDOW_MS, until_ms);
         let Some(grid) = Box::pin(kind.read_grid(moment, span)).await? else { return Ok(None) };
         Box::pin(kind.add_functions(moment, grid, &BTreeSet::from_iter(test.function.clone()))).await.map(Some)
@@ -190,18 +191,18 @@ impl ServiceDetector {
 
 async fn write_verdicts(
     service: &str,
-    look: Look<'_, '_>,
+    evaluation: Evaluation<'_, '_>,
     known: &FindingsOverview,
 ) -> Result<MinuteVerdicts, StatusError> {
-    let found = Box::pin(look.detect(&|_| true)).await?;
+    let found = Box::pin(evaluation.detect(&|_| true)).await?;
     let ranked = rank_verdicts(found.verdicts, &known.newest_releases);
     let current = list_current(&ranked, &known.open_findings);
     let mut incidents = Vec::new();
     for group in group_by_trouble(&current) {
-        let mark = FirstLead::from_trouble(service, &group);
-        let finding = Box::pin(write_finding(look.kinds, &mark, group[0])).await?;
-        incidents.push(IncidentVerdict { finding, mark: mark.kind, recovery: RecoveryTest::new(group[0]) });
+        let badge = Badge::from_trouble(service, &group);
+        let finding = Box::pin(write_finding(evaluation.kinds, &badge, group[0])).await?;
+        incidents.push(IncidentVerdict { finding, badge: badge.kind, recovery: RecoveryTest::new(group[0]) });
     }
-    let note = current.first().filter(|_| incidents.is_empty()).map(|first| FirstLead::from_trouble(service, &[first]));
+    let note = current.first().filter(|_| incidents.is_empty()).map(|first| Badge::from_trouble(service, &[first]));
     Ok(MinuteVerdicts { incidents, note, failure: found.failure })
 }

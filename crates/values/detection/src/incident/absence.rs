@@ -9,7 +9,7 @@ const SAMPLING_CHANCE_MIN: f64 = 1e-4;
 
 /// What the labels of a service's processes say about gaps in its profiles.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct Excuses {
+pub(super) struct SuppressionHints {
     /// The largest share of a process's profiles that the server's sampling rules have dropped.
     pub(super) dropped_share: f64,
     /// Whether an SDK sends nothing while its process is idle.
@@ -18,7 +18,7 @@ pub(super) struct Excuses {
     pub(super) is_job: bool,
 }
 
-impl Excuses {
+impl SuppressionHints {
     pub(super) fn from_processes(processes: &[ProcessPushHistory]) -> Self {
         let is_job = |process: &ProcessPushHistory| JOB_LABELS.iter().any(|name| process.labels.get(name).is_some());
         Self {
@@ -28,7 +28,7 @@ impl Excuses {
         }
     }
 
-    /// Adds the excuses of `other` processes of the same service.
+    /// Adds the hints of `other` processes of the same service.
     pub(super) fn join(self, other: Self) -> Self {
         Self {
             dropped_share: self.dropped_share.max(other.dropped_share),

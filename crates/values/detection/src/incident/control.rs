@@ -9,7 +9,7 @@ use super::grid::{Grid, Pod};
 use super::harm::HarmSigns;
 use super::minutes::{highest, is_most, list_known, lowest};
 use super::rise::{Reference, Rise};
-use super::stacks::{CallTree, FunctionId, Sides, StretchStacks};
+use super::stacks::{CallTree, FunctionId, PodIntervalStacks, Sides};
 use super::suspicion::{History, RisenFunction, Suspicion};
 use super::verdict::{Baseline, Symptom, Verdict};
 use super::work::{MainKind, Work, keep_serving_stacks, list_votes};
@@ -26,7 +26,7 @@ pub fn judge(
     history: &History,
     main: MainKind<'_>,
     suspicion: &Suspicion,
-    stacks: &[StretchStacks; 2],
+    stacks: &[PodIntervalStacks; 2],
 ) -> Vec<Verdict> {
     let (tree, mut sides) = CallTree::join(stacks);
     let votes = list_votes(&tree, &keep_serving_stacks(&tree, &sides));
@@ -38,7 +38,7 @@ pub fn judge(
         work: Work::measure(history, main, suspicion, &votes),
     };
     // A new idle thread is not a wait, and a runtime that warms up is not a fault.
-    if (trial.is_wait() || trial.is_young()) && stacks.iter().any(|stretch| !stretch.own.is_empty()) {
+    if (trial.is_wait() || trial.is_young()) && stacks.iter().any(|interval| !interval.own.is_empty()) {
         sides = tree.keep_stacks(&sides, |function| tree.is_own(function));
     }
     let jobs = trial.list_usual_jobs(&sides);

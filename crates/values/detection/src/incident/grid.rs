@@ -7,7 +7,7 @@ use std::ops::Range;
 use flamelake_model::{MINUTE_MS, TimeRange};
 use flamelake_readings::topic::{ProfileCategory, is_lock_wait_measurement};
 
-use super::absence::Excuses;
+use super::absence::SuppressionHints;
 use super::minutes::{Minutes, list_known, mean, median};
 use super::{NOTABLE, RECENT, find_least_change};
 
@@ -55,7 +55,7 @@ impl PodLabels {
 
 /// The profiles of one pod in some time.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Stretch {
+pub struct PodInterval {
     /// Whose profiles they are.
     pub pod: PodId,
     /// When they began.
@@ -86,7 +86,7 @@ impl Measure {
 
 /// How the profiles that began in one minute join those before them.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Seam {
+pub(super) struct Gap {
     /// The time before and between them that no profile has.
     pub(super) unprofiled_ms: i64,
     /// Whether the times at which they begin have shifted. Pushes that fail leave these times as they were.
@@ -111,7 +111,7 @@ pub(super) struct Pod {
     pub(super) totals: Minutes,
     /// Whether the pod was profiled in each minute. If it sends seldom, that includes the minutes between two profiles.
     pub(super) is_profiled: Vec<bool>,
-    pub(super) seams: Vec<Seam>,
+    pub(super) gaps: Vec<Gap>,
     /// The cost of each watched function that the pod has run, with its callees.
     pub(super) functions: BTreeMap<String, Minutes>,
     /// Set if the pod has stopped working while its peers go on.
@@ -124,7 +124,7 @@ impl Pod {
         Self {
             totals: vec![None; minutes],
             is_profiled: vec![false; minutes],
-            seams: vec![Seam::default(); minutes],
+            gaps: vec![Gap::default(); minutes],
             functions: BTreeMap::new(),
             stop: None,
         }
@@ -172,7 +172,7 @@ pub struct Grid {
     pub is_state: bool,
     /// Whether profilers of machines have sent the profiles. They send nothing for an idle process.
     pub(super) is_from_machines: bool,
-    pub(super) excuses: Excuses,
+    pub(super) suppression_hints: SuppressionHints,
     pub(super) pods: BTreeMap<PodId, Pod>,
 }
 
@@ -212,7 +212,7 @@ impl Grid {
 
     /// Whether nothing is sent for an idle process.
     pub(super) fn skips_idle_time(&self) -> bool {
-        self.is_from_machines || self.excuses.skips_idle_time
+        self.is_from_machines || self.suppression_hints.skips_idle_time
     }
 
     /// Whether the profiles of all pods would pause only if their processes died.
@@ -223,16 +223,18 @@ impl Grid {
     /// Whether a gap in the profiles of a `pod` is a sign that it was away.
     pub(super) fn shows_gaps(&self, pod: &Pod) -> bool {
         let is_busy = || median(list_known(&pod.totals)).is_some_and(|usual| usual >= self.find_least_change());
-        !self.is_from_machines && !self.excuses.is_sampled() && (!self.excuses.skips_idle_time || is_busy())
+        !self.is_from_machines
+            && !self.suppression_hints.is_sampled()
+            && (!self.suppression_hints.skips_idle_time || is_busy())
     }
 
     pub(super) fn is_profiled(&self, minute: usize) -> bool {
         self.pods.values().any(|pod| pod.is_profiled[minute])
     }
 
-    pub(super) fn to_stretch(&self, pod: &PodId, minutes: Range<usize>) -> Option<Stretch> {
+    pub(super) fn to_interval(&self, pod: &PodId, minutes: Range<usize>) -> Option<PodInterval> {
         let total = mean(self.pods.get(pod)?.totals.get(minutes.clone())?)?;
-        Some(Stretch { pod: pod.clone(), span: self.to_span(minutes), total })
+        Some(PodInterval { pod: pod.clone(), span: self.to_span(minutes), total })
     }
 
     pub(super) fn find_first_minute(&self) -> usize {

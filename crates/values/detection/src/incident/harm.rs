@@ -5,7 +5,7 @@
 use flamelake_model::{HOUR_MS, MINUTE_MS};
 use flamelake_readings::topic::ProfileCategory;
 
-use super::grid::Stretch;
+use super::grid::PodInterval;
 use super::verdict::{Symptom, Verdict};
 use super::{AS_NEW, FILLING};
 use crate::finding::Harm;
@@ -58,7 +58,7 @@ impl HarmSigns {
     }
 
     /// Whether a climb has outlasted any cache, and will soon add a `fatal` amount and as much as a healthy pod holds.
-    fn is_running_out(self, verdict: &Verdict, [before, now]: [&Stretch; 2], fatal: f64) -> bool {
+    fn is_running_out(self, verdict: &Verdict, [before, now]: [&PodInterval; 2], fatal: f64) -> bool {
         let length_ms = verdict.span.length_ms();
         let is_unbounded = length_ms >= FILLING as i64 * MINUTE_MS
             || self.age_at_onset >= FILLING && now.total >= SWOLLEN * before.total;
@@ -80,7 +80,7 @@ mod tests {
             let mut grid = draw_grid(ProfileCategory::Memory, |_| 1.0);
             grid.measure.unit = "bytes".to_owned();
             let costs = mebibytes.map(|size| f64::from(size) * f64::from(1 << 20));
-            let compared = Some((Baseline::Past, costs.map(|total| Stretch { total, ..Stretch::default() })));
+            let compared = Some((Baseline::Past, costs.map(|total| PodInterval { total, ..PodInterval::default() })));
             let verdict = Verdict { compared, ..Verdict::new(Symptom::Climb, &grid, HISTORY - minutes) };
             HarmSigns { costs, is_in_requests: true, age_at_onset }.find_harm(&verdict)
         };

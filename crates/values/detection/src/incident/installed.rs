@@ -6,9 +6,9 @@ use flamelake_frame_kinds::package::FunctionSymbol;
 use flamelake_frame_names::code_origin::CodeOrigin;
 use flamelake_readings::report::SourceFileLine;
 
-use super::stacks::StretchStacks;
+use super::stacks::PodIntervalStacks;
 
-impl StretchStacks {
+impl PodIntervalStacks {
     /// Whether the stacks have libraries, but no own code below the script that launches them.
     pub fn lacks_own_code(&self) -> bool {
         !self.libraries.is_empty() && self.tree.iter().all(|(parent, name, _)| parent == 0 || !self.own.contains(name))

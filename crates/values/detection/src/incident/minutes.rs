@@ -47,7 +47,7 @@ pub(super) fn smooth(values: &[f64], width: usize) -> Vec<f64> {
     (0..values.len()).filter_map(|at| median_with(&mut buffer, around(at))).collect()
 }
 
-/// Lists the stretches in which `flags` are true.
+/// Lists the intervals in which `flags` are true.
 pub(super) fn list_runs(flags: impl IntoIterator<Item = bool>) -> Vec<Range<usize>> {
     let mut runs = Vec::<Range<usize>>::new();
     for (at, _) in flags.into_iter().enumerate().filter(|(_, flag)| *flag) {
@@ -59,7 +59,7 @@ pub(super) fn list_runs(flags: impl IntoIterator<Item = bool>) -> Vec<Range<usiz
     runs
 }
 
-/// Returns the longest stretch in which `flags` are true. It is empty if none is.
+/// Returns the longest interval in which `flags` are true. It is empty if none is.
 pub(super) fn find_longest_run(flags: impl IntoIterator<Item = bool>) -> Range<usize> {
     list_runs(flags).into_iter().max_by_key(Range::len).unwrap_or_default()
 }

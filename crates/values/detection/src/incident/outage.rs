@@ -56,7 +56,7 @@ impl Grid {
             Vec::from_iter(starts.windows(2).map(|pair| (pair[1] - pair[0]) as f64))
         };
         let interval = median(self.pods.values().flat_map(list_intervals)).unwrap_or(1.0) as usize;
-        let excused = self.excuses.count_dropped_max().saturating_add(interval - 1);
+        let excused = self.suppression_hints.count_dropped_max().saturating_add(interval - 1);
         (minute + RECENT).saturating_add(excused) <= self.count_minutes()
     }
 
@@ -84,7 +84,7 @@ impl Grid {
 pub fn find_stop(today: &Grid, others: &[Grid], days: &[Grid]) -> Option<Verdict> {
     let running =
         Vec::from_iter(days.iter().filter_map(|day| day.find_steady_run().filter(|run| !day.has_stopped(run))));
-    let is_job = days.iter().chain([today]).any(|day| day.excuses.is_job);
+    let is_job = days.iter().chain([today]).any(|day| day.suppression_hints.is_job);
     // If the last profiles are those of yesterday's stop, the service was shut down.
     let is_retired = today.pods.is_empty()
         && days.first().is_some_and(|day| day.find_steady_run().is_some_and(|run| day.has_stopped(&run)));
@@ -106,7 +106,7 @@ pub fn find_stop(today: &Grid, others: &[Grid], days: &[Grid]) -> Option<Verdict
         today.add_up_pods().iter().rposition(|total| total.is_some_and(|it| is_silent || FALL * it > before));
     let onset = last_busy.map_or(if is_silent { 0 } else { today.find_first_minute() }, |minute| minute + 1);
     let measure = days.first()?.measure.clone();
-    let may_be_idle = days.iter().any(|day| day.excuses.skips_idle_time);
+    let may_be_idle = days.iter().any(|day| day.suppression_hints.skips_idle_time);
     let is_onset_known = last_busy.is_some();
     let verdict = Verdict { before, now, measure, may_be_idle, is_onset_known, ..Verdict::new(symptom, today, onset) };
     ((is_silent || has_fallen) && today.is_overdue(onset)).then_some(verdict)

@@ -10,11 +10,11 @@ use flamelake_query_model::function_series::FunctionSeriesResult;
 use flamelake_readings::reading::{AggregationMethod, ProcessPushHistory};
 use flamelake_readings::totals::FilteredProfileAggregates;
 
-use super::SEAM_SLACK_MS;
-use super::absence::Excuses;
-use super::grid::{Grid, Measure, Pod, PodId, PodLabels, Seam};
+use super::GAP_SLACK_MS;
+use super::absence::SuppressionHints;
+use super::gaps::measure_gaps;
+use super::grid::{Gap, Grid, Measure, Pod, PodId, PodLabels};
 use super::runs::Runs;
-use super::seams::measure_seams;
 
 /// The shares of a function are kept for this long, because one near the threshold is soon requested again.
 const UNREQUESTED_MS: i64 = 30 * MINUTE_MS;
@@ -64,8 +64,8 @@ pub struct Record {
     measure: Measure,
     is_state: bool,
     is_from_machines: bool,
-    excuses: Excuses,
-    /// The last time at which new profiles have had the same senders and excuses as the record.
+    suppression_hints: SuppressionHints,
+    /// The last time at which new profiles have had the same senders and suppression hints as the record.
     confirmed_ms: i64,
     pods: BTreeMap<PodId, PodRecord>,
     /// For each function that has been read, the time in which its shares are right.
@@ -92,8 +92,8 @@ impl Record {
             let sums = read.sample_sums_by_time_step(group.as_ref());
             let id = labels.identify(&group.unwrap_or_default());
             let processes = processes_by_pod.remove(&id).unwrap_or_default();
-            let seams = measure_seams(span, &processes);
-            let to_minute = |at: usize| Minute::new(levels[at], sums[at], seams.get(at).copied().unwrap_or_default());
+            let gaps = measure_gaps(span, &processes);
+            let to_minute = |at: usize| Minute::new(levels[at], sums[at], gaps.get(at).copied().unwrap_or_default());
             let minutes = Vec::from_iter((0..levels.len().min(sums.len())).map(to_minute));
             let begun = minutes.iter().filter(|minute| minute.presence == Presence::Began).count();
             let is_frequent =
@@ -108,7 +108,7 @@ impl Record {
             measure: Measure { unit: total.value_unit, ..measure },
             is_state: total.measure == AggregationMethod::Average,
             is_from_machines: read.readings.is_from_machines(),
-            excuses: Excuses::from_processes(read.readings.profiled_processes()),
+            suppression_hints: SuppressionHints::from_processes(read.readings.profiled_processes()),
             confirmed_ms: span.until_ms,
             pods,
             functions: BTreeMap::new(),
@@ -172,12 +172,12 @@ impl Record {
     /// What earlier profiles have said about the senders holds until the last of them has left the record.
     fn follow_senders(&mut self, newer: &Self, is_whole: bool) {
         if is_whole || self.pods.is_empty() || self.confirmed_ms <= self.span.from_ms {
-            (self.excuses, self.is_from_machines) = (newer.excuses, newer.is_from_machines);
+            (self.suppression_hints, self.is_from_machines) = (newer.suppression_hints, newer.is_from_machines);
         } else {
-            self.excuses = self.excuses.join(newer.excuses);
+            self.suppression_hints = self.suppression_hints.join(newer.suppression_hints);
             self.is_from_machines &= newer.is_from_machines;
         }
-        if (self.excuses, self.is_from_machines) == (newer.excuses, newer.is_from_machines) {
+        if (self.suppression_hints, self.is_from_machines) == (newer.suppression_hints, newer.is_from_machines) {
             self.confirmed_ms = self.span.until_ms;
         }
     }
@@ -294,7 +294,7 @@ impl Record {
             measure: self.measure.clone(),
             is_state: self.is_state,
             is_from_machines: self.is_from_machines,
-            excuses: self.excuses,
+            suppression_hints: self.suppression_hints,
             pods: self.pods.iter().filter_map(to_pod).collect(),
         }
     }
@@ -327,7 +327,7 @@ impl Record {
 }
 
 impl Minute {
-    fn new(level: Option<f64>, sum: Option<i64>, seam: Seam) -> Self {
+    fn new(level: Option<f64>, sum: Option<i64>, gap: Gap) -> Self {
         let presence = match (level, sum) {
             (None, _) => Presence::Absent,
             (Some(_), None) => Presence::Covered,
@@ -337,8 +337,8 @@ impl Minute {
         Self {
             level: level.unwrap_or_default(),
             digest: (sum ^ (sum >> u32::BITS)) as u32,
-            unprofiled_seconds: (seam.unprofiled_ms as f64 / SECOND_MS as f64).round() as u8,
-            has_shifted: seam.has_shifted,
+            unprofiled_seconds: (gap.unprofiled_ms as f64 / SECOND_MS as f64).round() as u8,
+            has_shifted: gap.has_shifted,
             presence,
         }
     }
@@ -355,7 +355,7 @@ impl PodRecord {
             Presence::Covered => !self.is_frequent && !is_from_machines,
             Presence::Began => true,
         };
-        let to_seam = |minute: &Minute| Seam {
+        let to_gap = |minute: &Minute| Gap {
             unprofiled_ms: i64::from(minute.unprofiled_seconds) * SECOND_MS,
             has_shifted: minute.has_shifted,
             is_new_process: false,
@@ -363,13 +363,13 @@ impl PodRecord {
         let mut pod = Pod {
             totals: minutes.iter().map(|minute| (minute.presence == Presence::Began).then_some(minute.level)).collect(),
             is_profiled: minutes.iter().map(is_profiled).collect(),
-            seams: minutes.iter().map(to_seam).collect(),
+            gaps: minutes.iter().map(to_gap).collect(),
             functions: BTreeMap::new(),
             stop: None,
         };
         for at_ms in self.runs.list_restarts_ms().into_iter().filter(|at_ms| *at_ms >= span.from_ms) {
-            let seam = pod.seams.get_mut(((at_ms - span.from_ms) / MINUTE_MS) as usize);
-            seam.into_iter().for_each(|seam| seam.is_new_process = true);
+            let gap = pod.gaps.get_mut(((at_ms - span.from_ms) / MINUTE_MS) as usize);
+            gap.into_iter().for_each(|gap| gap.is_new_process = true);
         }
         if is_from_machines {
             pod.life().for_each(|minute| _ = pod.totals[minute].get_or_insert(0.0));
@@ -405,7 +405,7 @@ fn measure_profile_ms(processes: &[&ProcessPushHistory]) -> i64 {
 fn inherit_frequency(pods: &mut BTreeMap<PodId, PodRecord>) {
     let lengths_ms = BTreeSet::from_iter(pods.values().filter(|pod| pod.is_frequent).map(|pod| pod.profile_ms));
     for pod in pods.values_mut() {
-        let alike = pod.profile_ms - SEAM_SLACK_MS..=pod.profile_ms + SEAM_SLACK_MS;
+        let alike = pod.profile_ms - GAP_SLACK_MS..=pod.profile_ms + GAP_SLACK_MS;
         pod.is_frequent |= lengths_ms.range(alike).next().is_some();
     }
 }
@@ -424,7 +424,7 @@ mod tests {
     /// Returns a record of one pod, with one of the `sums` for each minute from `first` on. The function `work` has been read.
     fn draw(first: i64, sums: &[i64]) -> Record {
         let span = TimeRange::half_open(first * MINUTE_MS, (first + sums.len() as i64) * MINUTE_MS);
-        let minutes = sums.iter().map(|sum| Minute::new(Some(*sum as f64), Some(*sum), Seam::default())).collect();
+        let minutes = sums.iter().map(|sum| Minute::new(Some(*sum as f64), Some(*sum), Gap::default())).collect();
         Record {
             span,
             measure: Measure {
@@ -435,7 +435,7 @@ mod tests {
             },
             is_state: false,
             is_from_machines: false,
-            excuses: Excuses::default(),
+            suppression_hints: SuppressionHints::default(),
             confirmed_ms: span.until_ms,
             pods: [(PodId::default(), PodRecord { minutes, ..PodRecord::default() })].into(),
             functions: [("work".to_owned(), span.from_ms..span.until_ms)].into(),
@@ -444,11 +444,14 @@ mod tests {
 
     #[test]
     fn an_excuse_ends_when_its_last_profile_has_left_the_record() {
-        let mut record = Record { excuses: Excuses { dropped_share: 0.5, ..Excuses::default() }, ..draw(0, &[1; 4]) };
+        let mut record = Record {
+            suppression_hints: SuppressionHints { dropped_share: 0.5, ..SuppressionHints::default() },
+            ..draw(0, &[1; 4])
+        };
         let is_sampled = [1, 2, 3, 4].map(|first| {
             let span = TimeRange::half_open(first * MINUTE_MS, (first + 4) * MINUTE_MS);
             record.advance(span, (first + 3) * MINUTE_MS, draw(first + 3, &[1]));
-            record.excuses.is_sampled()
+            record.suppression_hints.is_sampled()
         });
         assert_eq!(is_sampled, [true, true, true, false]);
     }

@@ -73,7 +73,7 @@ pub struct RecentProfiles<'a> {
 
 /// The result of a [`RecoveryTest`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Course {
+pub enum RecoveryStatus {
     /// The profiles still show the trouble.
     Lasts,
     /// They show neither the trouble nor its end.
@@ -85,10 +85,10 @@ pub enum Course {
 impl RecoveryTest {
     /// Creates the test for the fault that `verdict` reports.
     pub fn new(verdict: &Verdict) -> Self {
-        let stretches = verdict.compared.as_ref().map(|(_, stretches)| stretches);
+        let intervals = verdict.compared.as_ref().map(|(_, intervals)| intervals);
         // The collector is a group of functions, so it has no costs under its own name.
         let is_of_total = verdict.cause.is_collector || verdict.cause.function.is_empty();
-        let [before, now] = match stretches.filter(|_| is_of_total) {
+        let [before, now] = match intervals.filter(|_| is_of_total) {
             Some([before, now]) => [before.total, now.total],
             None => [verdict.before, verdict.now],
         };
@@ -104,7 +104,7 @@ impl RecoveryTest {
             measurement: verdict.measure.kind.clone(),
             function: (goal == halfway && !is_of_total).then(|| verdict.cause.function.clone()),
             goal,
-            location: stretches.map(|[_, now]| now.pod.location.clone()),
+            location: intervals.map(|[_, now]| now.pod.location.clone()),
             pods: verdict.pods.clone(),
             is_from_machines: verdict.is_from_machines,
             normal_ms: Some(verdict.span.until_ms + normal_after_ms),
@@ -120,19 +120,19 @@ impl RecoveryTest {
     }
 
     /// Decides how the trouble of an open `incident` stands.
-    pub fn judge(&self, incident: &Finding, recent: RecentProfiles<'_>) -> Course {
+    pub fn judge(&self, incident: &Finding, recent: RecentProfiles<'_>) -> RecoveryStatus {
         let is_normal = recent.until_ms >= self.normal_ms.unwrap_or(incident.found_ms + NORMAL_AFTER_MS);
         let is_long_away = recent.is_tenant_heard && recent.until_ms >= incident.seen_ms + GONE_AFTER_MS;
         match self.observe(incident, recent) {
-            Course::Lasts if is_normal => Course::Over(Ending::NewNormal),
-            Course::Unknown if is_long_away || recent.until_ms >= incident.seen_ms + NORMAL_AFTER_MS => {
-                Course::Over(Ending::PodsGone)
+            RecoveryStatus::Lasts if is_normal => RecoveryStatus::Over(Ending::NewNormal),
+            RecoveryStatus::Unknown if is_long_away || recent.until_ms >= incident.seen_ms + NORMAL_AFTER_MS => {
+                RecoveryStatus::Over(Ending::PodsGone)
             }
-            course => course,
+            recovery_status => recovery_status,
         }
     }
 
-    fn observe(&self, incident: &Finding, recent: RecentProfiles<'_>) -> Course {
+    fn observe(&self, incident: &Finding, recent: RecentProfiles<'_>) -> RecoveryStatus {
         let pods = recent.grid.iter().flat_map(|grid| &grid.pods);
         let peers = pods.filter(|(id, _)| self.location.as_ref().is_none_or(|location| *location == id.location));
         let running = Vec::from_iter(peers.filter(|(_, pod)| pod.is_running()));
@@ -147,8 +147,8 @@ impl RecoveryTest {
         let has_recovered = match self.goal {
             Goal::Profiles => recent.is_service_heard,
             Goal::Below(_) if affected.is_empty() && is_absence_zero => true,
-            _ if running.is_empty() => return Course::Unknown,
-            _ if affected.is_empty() => return Course::Over(Ending::PodsGone),
+            _ if running.is_empty() => return RecoveryStatus::Unknown,
+            _ if affected.is_empty() => return RecoveryStatus::Over(Ending::PodsGone),
             // An idle process has gaps too, so the restarts are over when the detector no longer finds them.
             Goal::NoGaps if self.is_from_machines => true,
             Goal::NoGaps => affected.iter().all(|pod| list_runs(pod.is_profiled.iter().copied()).len() == 1),
@@ -157,7 +157,7 @@ impl RecoveryTest {
                 affected.iter().flat_map(|pod| self.list_last_costs(pod, calm_minutes)).all(|cost| cost < limit)
             }
         };
-        if has_recovered { Course::Over(Ending::Recovered) } else { Course::Lasts }
+        if has_recovered { RecoveryStatus::Over(Ending::Recovered) } else { RecoveryStatus::Lasts }
     }
 
     fn list_last_costs(&self, pod: &Pod, count: usize) -> impl Iterator<Item = f64> {

@@ -11,9 +11,9 @@ use flamelake_readings::topic::ProfileCategory;
 use super::cause::Chain;
 use super::grid::{Grid, Pod, PodId};
 use super::minutes::{find_longest_run, highest, is_most, list_known, list_runs, lowest, median};
-use super::stacks::{CallTree, StretchStacks};
+use super::stacks::{CallTree, PodIntervalStacks};
 use super::verdict::{Baseline, Restarts, Symptom, Verdict};
-use super::{AWAY_MAX, COMPARED, FILLING, MOST, NOTABLE, RECENT, SEAM_SLACK_MS, STEADY};
+use super::{AWAY_MAX, COMPARED, FILLING, GAP_SLACK_MS, MOST, NOTABLE, RECENT, STEADY};
 use crate::climb::{Climb, levels_off, measure_jitter};
 use crate::reset::{Fall, FallContext};
 
@@ -73,7 +73,7 @@ struct PodLife<'a> {
 
 impl Grid {
     /// Whether a pod's profiles have paused, or its process is a new one. Only then can there be restarts.
-    pub fn has_seams(&self) -> bool {
+    pub fn has_gaps(&self) -> bool {
         let has_pause = |pod: &Pod| self.shows_gaps(pod) && pod.list_pauses_ms()[pod.life()].iter().any(|it| *it > 0);
         self.has_recent_gaps() || self.pods.values().any(|pod| pod.has_new_process() || has_pause(pod))
     }
@@ -81,16 +81,16 @@ impl Grid {
 
 impl Pod {
     fn has_new_process(&self) -> bool {
-        self.seams.iter().any(|seam| seam.is_new_process)
+        self.gaps.iter().any(|gap| gap.is_new_process)
     }
 
     /// Returns for each minute by how much its unprofiled time exceeds that of a usual minute. A scraper always leaves some time out.
     fn list_pauses_ms(&self) -> Vec<i64> {
-        let of_profiled = self.seams.iter().zip(&self.totals).filter(|(_, total)| total.is_some());
-        let usual = median(of_profiled.map(|(seam, _)| seam.unprofiled_ms as f64)).unwrap_or_default() as i64;
+        let of_profiled = self.gaps.iter().zip(&self.totals).filter(|(_, total)| total.is_some());
+        let usual = median(of_profiled.map(|(gap, _)| gap.unprofiled_ms as f64)).unwrap_or_default() as i64;
         let usual = if self.life().len() >= 2 * RECENT { usual } else { 0 };
-        let excesses = self.seams.iter().map(|seam| seam.unprofiled_ms - usual);
-        excesses.map(|excess| if excess > SEAM_SLACK_MS + usual { excess } else { 0 }).collect()
+        let excesses = self.gaps.iter().map(|gap| gap.unprofiled_ms - usual);
+        excesses.map(|excess| if excess > GAP_SLACK_MS + usual { excess } else { 0 }).collect()
     }
 }
 
@@ -100,7 +100,7 @@ impl<'a> RestartSigns<'a> {
         Self { main, others: &[], last_heaps: None, days: &[], listening_since_ms: None }
     }
 
-    /// Returns the verdict on the pods that keep restarting. If it has `compared` stretches, [`name_leak`] finds its cause in them.
+    /// Returns the verdict on the pods that keep restarting. If it has `compared` intervals, [`name_leak`] finds its cause in them.
     pub fn find_restarts(self) -> Option<Verdict> {
         let lives = self.main.pods.keys().filter_map(|id| PodLife::new(self, id));
         let loops = Vec::from_iter(lives.filter_map(|life| Some((life.find_loop()?, life))));
@@ -155,7 +155,7 @@ impl<'a> PodLife<'a> {
         }
         // Each kind would place one restart in a minute of its own, so only the first with ids counts.
         let with_ids = kinds.iter().find(|(_, pod)| pod.has_new_process());
-        let is_new_process = minutes.map(|at| with_ids.is_some_and(|(_, pod)| pod.seams[at].is_new_process)).collect();
+        let is_new_process = minutes.map(|at| with_ids.is_some_and(|(_, pod)| pod.gaps[at].is_new_process)).collect();
         let has_container_ids = with_ids.is_some_and(|(kind, _)| kind.is_from_machines);
         Some(Self { signs, id, steady, is_profiled, is_new_process, has_container_ids, born })
     }
@@ -208,7 +208,7 @@ impl<'a> PodLife<'a> {
                 continue;
             }
             let has_paused = gap.is_some() || pause_ms > 0;
-            let has_shifted = self.steady.is_some_and(|pod| pod.seams[minute].has_shifted);
+            let has_shifted = self.steady.is_some_and(|pod| pod.gaps[minute].has_shifted);
             let is_restart = is_new || has_paused && self.has_heap_fallen(minute);
             if is_restart || gap.is_some() || has_paused && has_shifted {
                 let life = breaks.last().map_or(self.born, |last| last.minute + 1)..minute + 1;
@@ -317,10 +317,10 @@ impl<'a> PodLife<'a> {
         let last_minutes = (0..=death.minute).rev().filter_map(|minute| Some((minute, sizes[minute]?))).take(RECENT);
         let (fullest, _) = last_minutes.max_by(|left, right| left.1.total_cmp(&right.1))?;
         let healthy = self.find_healthy_minutes(&self.list_breaks(), fullest);
-        let before = heap.to_stretch(self.id, healthy.start..healthy.end.min(healthy.start + COMPARED))?;
-        let reported = self.signs.last_heaps.and_then(|last| last.to_stretch(self.id, death.onset..death.onset + 1));
+        let before = heap.to_interval(self.id, healthy.start..healthy.end.min(healthy.start + COMPARED))?;
+        let reported = self.signs.last_heaps.and_then(|last| last.to_interval(self.id, death.onset..death.onset + 1));
         let now = reported
-            .or_else(|| heap.to_stretch(self.id, fullest..fullest + 1))
+            .or_else(|| heap.to_interval(self.id, fullest..fullest + 1))
             .filter(|now| now.total > before.total)?;
         let mut verdict = Verdict { before: before.total, now: now.total, ..Verdict::new(symptom, heap, onset) };
         verdict.chart = heap.draw(sizes, onset);
@@ -337,8 +337,8 @@ fn measure_spacing(breaks: &[Break]) -> f64 {
     }
 }
 
-/// Names the function that holds the difference between the last heap and the healthy one. `stacks` are those of the compared stretches.
-pub fn name_leak(verdict: &mut Verdict, stacks: &[StretchStacks; 2]) {
+/// Names the function that holds the difference between the last heap and the healthy one. `stacks` are those of the compared intervals.
+pub fn name_leak(verdict: &mut Verdict, stacks: &[PodIntervalStacks; 2]) {
     let (tree, sides) = CallTree::join(stacks);
     let cause = Chain::follow(&tree, &sides.subtract(1.0)).name_cause();
     verdict.cause = cause.map(|(_, cause)| cause).unwrap_or_default();

@@ -8,7 +8,7 @@ use flamelake_model::sender::SenderKind;
 use flamelake_model::{MINUTE_MS, TimeRange};
 use flamelake_readings::reading::ProcessPushHistory;
 
-use super::{SEAM_SLACK_MS, STEADY};
+use super::{GAP_SLACK_MS, STEADY};
 
 /// A server replaces a dead worker at once. But the last profile of that worker, which can be a minute long, is lost with it.
 const REPLACED_WITHIN_MS: i64 = 2 * MINUTE_MS;
@@ -72,7 +72,7 @@ impl Runs {
         // The successions by their ends.
         let mut ends = BTreeSet::<(i64, usize)>::new();
         for run in runs {
-            let latest = ends.range(..=(run.from_ms + SEAM_SLACK_MS, usize::MAX)).next_back().copied();
+            let latest = ends.range(..=(run.from_ms + GAP_SLACK_MS, usize::MAX)).next_back().copied();
             // Beside running processes, one that begins much later is an addition.
             let is_replaced =
                 |end: &(i64, usize)| Some(end) == ends.last() || run.from_ms <= end.0 + REPLACED_WITHIN_MS;

@@ -10,9 +10,9 @@ use flamelake_frame_names::code_origin::CodeOrigin;
 use flamelake_readings::report::SourceFileLine;
 use foldhash::HashMap;
 
-/// What has been read of a [`Stretch`](super::grid::Stretch).
+/// What has been read of a [`PodInterval`](super::grid::PodInterval).
 #[derive(Debug, Default)]
-pub struct StretchStacks {
+pub struct PodIntervalStacks {
     /// The samples.
     pub tree: Tree,
     /// The cost that they stand for.
@@ -66,16 +66,16 @@ pub(super) struct Sides {
 impl CallTree {
     /// Joins the baseline and the last minutes. A function is the same in both, even if a release has moved its line. The work of the
     /// profiler and of a compiler is left out, because it is never the cause.
-    pub(super) fn join(stretches: &[StretchStacks; 2]) -> (Self, Sides) {
+    pub(super) fn join(intervals: &[PodIntervalStacks; 2]) -> (Self, Sides) {
         let root = Function { name: String::new(), origin: CodeOrigin::Runtime, place: None };
         let mut tree = Self { functions: vec![root], nodes: vec![Node::default()], by_name: HashMap::default() };
-        let functions = tree.add_functions(stretches);
+        let functions = tree.add_functions(intervals);
         let mut children = HashMap::default();
         let mut costs = [Costs::new(), Costs::new()];
-        for ((stretch, functions), costs) in stretches.iter().zip(functions).zip(&mut costs) {
-            let scale = stretch.total / stretch.tree.total().max(1) as f64;
+        for ((interval, functions), costs) in intervals.iter().zip(functions).zip(&mut costs) {
+            let scale = interval.total / interval.tree.total().max(1) as f64;
             let mut nodes = vec![0];
-            for (parent, name, value) in stretch.tree.iter_with_name_ids() {
+            for (parent, name, value) in interval.tree.iter_with_name_ids() {
                 let parent = nodes[parent as usize];
                 let function = functions[name as usize];
                 let node = *children.entry((parent, function)).or_insert_with(|| tree.add_node(parent, function));
@@ -93,20 +93,20 @@ impl CallTree {
         (tree, sides)
     }
 
-    /// Returns, for each stretch, the function of each name in its tree.
-    fn add_functions(&mut self, stretches: &[StretchStacks; 2]) -> [Vec<FunctionId>; 2] {
-        let anonymous = AnonymousFunctions::match_builds(&stretches.each_ref().map(|it| list_anonymous(&it.tree)));
+    /// Returns, for each interval, the function of each name in its tree.
+    fn add_functions(&mut self, intervals: &[PodIntervalStacks; 2]) -> [Vec<FunctionId>; 2] {
+        let anonymous = AnonymousFunctions::match_builds(&intervals.each_ref().map(|it| list_anonymous(&it.tree)));
         let mut by_stable_name = HashMap::default();
-        stretches.each_ref().map(|stretch| {
+        intervals.each_ref().map(|interval| {
             let add = |name: &str| {
                 let origin = match () {
-                    () if stretch.own.contains(name) && !is_task_frame(name) && !is_nameless(name) => CodeOrigin::Own,
-                    () if stretch.libraries.contains(name) || FrameKind::StandardService.includes(name) => {
+                    () if interval.own.contains(name) && !is_task_frame(name) && !is_nameless(name) => CodeOrigin::Own,
+                    () if interval.libraries.contains(name) || FrameKind::StandardService.includes(name) => {
                         CodeOrigin::Library
                     }
                     () => CodeOrigin::Runtime,
                 };
-                let function = Function { name: name.to_owned(), origin, place: stretch.places.get(name).cloned() };
+                let function = Function { name: name.to_owned(), origin, place: interval.places.get(name).cloned() };
                 let id = *by_stable_name.entry(anonymous.stabilise(name).into_owned()).or_insert(self.functions.len());
                 match self.functions.get_mut(id) {
                     Some(known) => *known = function,
@@ -115,7 +115,7 @@ impl CallTree {
                 self.by_name.insert(name.to_owned(), id);
                 id
             };
-            stretch.tree.names().map(add).collect()
+            interval.tree.names().map(add).collect()
         })
     }
 

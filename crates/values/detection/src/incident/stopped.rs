@@ -18,7 +18,7 @@ impl Grid {
     /// Marks the stopped pods in a service's main kind of measurement.
     pub fn mark_stopped_pods(&mut self) {
         // The profiler of a machine sends nothing for an idle process, and sampling leaves out any.
-        if self.is_from_machines || self.excuses.is_sampled() {
+        if self.is_from_machines || self.suppression_hints.is_sampled() {
             return;
         }
         let stops = Vec::from_iter(self.pods.iter().map(|(id, pod)| self.find_stop_of(id, pod)));

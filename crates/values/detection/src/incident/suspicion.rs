@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::grid::{Grid, PodId, Stretch};
+use super::grid::{Grid, PodId, PodInterval};
 use super::minutes::{list_known, mean};
 use super::rise::{FunctionHistory, Reference, Rise};
 use super::verdict::Verdict;
@@ -26,9 +26,9 @@ pub struct History {
 #[derive(Clone, Debug)]
 pub struct Suspicion {
     /// The baseline.
-    pub before: Stretch,
+    pub before: PodInterval,
     /// The pod's last minutes.
-    pub now: Stretch,
+    pub now: PodInterval,
     pub(super) reference: Reference,
     /// The functions that have risen, the largest excess first.
     pub(super) functions: Vec<RisenFunction>,
@@ -118,7 +118,7 @@ impl History {
         let first = rise.onset.max(life.start).max(life.end.saturating_sub(minutes));
         Some(Suspicion {
             before: self.choose_baseline(pod, name, rise)?,
-            now: self.today.to_stretch(pod, first..life.end)?,
+            now: self.today.to_interval(pod, first..life.end)?,
             reference: rise.reference,
             usual: outcome.usual.get(pod).cloned().unwrap_or_default(),
             functions,
@@ -126,7 +126,7 @@ impl History {
     }
 
     /// Returns the pod's own calm minutes if it has most of them, and else those of a typical peer.
-    fn choose_baseline(&self, pod: &PodId, function: &str, rise: &Rise) -> Option<Stretch> {
+    fn choose_baseline(&self, pod: &PodId, function: &str, rise: &Rise) -> Option<PodInterval> {
         let grid = if let Reference::Day(day) = rise.reference { &self.days[day] } else { &self.today };
         let calm = rise.calm.start..rise.calm.end.min(grid.count_minutes());
         let is_peer = |id: &PodId| id.location == pod.location && (rise.reference != Reference::Peers || id != pod);
@@ -140,12 +140,12 @@ impl History {
         };
         let (typical, _) = peers.iter().min_by(|left, right| distance(left).total_cmp(&distance(right)))?;
         // The last calm minute can already hold some of the trouble.
-        grid.to_stretch(typical, calm.start..calm.end - usize::from(rise.reference == Reference::Past))
+        grid.to_interval(typical, calm.start..calm.end - usize::from(rise.reference == Reference::Past))
     }
 
-    /// Returns by which factor the cost of `function`, or else the total, differs between the two stretches of a suspicion.
+    /// Returns by which factor the cost of `function`, or else the total, differs between the two intervals of a suspicion.
     pub(super) fn measure_growth(&self, suspicion: &Suspicion, function: Option<&str>) -> Option<f64> {
-        let measure = |Stretch { pod, span, .. }: &Stretch| {
+        let measure = |PodInterval { pod, span, .. }: &PodInterval| {
             [&self.today].into_iter().chain(&self.days).find_map(|grid| grid.measure_cost(pod, *span, function))
         };
         Some(measure(&suspicion.now)? / measure(&suspicion.before).filter(|before| *before > 0.0)?)

@@ -6,7 +6,7 @@ mod pods;
 use flamelake_model::{MINUTE_MS, TimeRange};
 use flamelake_readings::topic::ProfileCategory;
 
-use super::absence::Excuses;
+use super::absence::SuppressionHints;
 use super::cause::Cause;
 use super::grid::{Grid, Measure, Pod, PodId};
 use super::outage::find_stop;
@@ -16,7 +16,7 @@ use super::suspicion::History;
 use super::verdict::{Symptom, Verdict};
 use super::{HISTORY, RECENT};
 use crate::finding::Finding;
-use crate::overview::FirstLead;
+use crate::overview::Badge;
 
 /// Returns a grid with one function. `cost` takes the minute, which is -1 for the last one.
 pub(super) fn draw_grid(category: ProfileCategory, cost: impl Fn(f64) -> f64) -> Grid {
@@ -28,7 +28,7 @@ pub(super) fn draw_grid(category: ProfileCategory, cost: impl Fn(f64) -> f64) ->
         measure: Measure { kind: format!("{category:?}"), title: String::new(), category, unit: "count".to_owned() },
         is_state: category == ProfileCategory::Goroutines,
         is_from_machines: false,
-        excuses: Excuses::default(),
+        suppression_hints: SuppressionHints::default(),
         pods: [(PodId::default(), pod)].into(),
     }
 }
@@ -163,18 +163,18 @@ fn a_mark_is_the_first_verdict_that_goes_on_and_faults_come_first() {
         cause: Cause { function: function.to_owned(), ..Cause::default() },
         ..Verdict::new(symptom, &draw_grid(category, |_| 1.0), 0)
     };
-    let mark = |verdicts: &[&Verdict], findings: &[Finding]| {
+    let badge = |verdicts: &[&Verdict], findings: &[Finding]| {
         let ranked = rank_verdicts(verdicts.iter().copied().cloned().collect(), &[]);
-        FirstLead::choose("shop", &ranked, findings).map(|(mark, _)| (mark.kind, mark.is_fault))
+        Badge::choose("shop", &ranked, findings).map(|(badge, _)| (badge.kind, badge.is_fault))
     };
     let work = verdict(Symptom::MoreWork { is_even: true }, ProfileCategory::Cpu, "");
     let rise = verdict(Symptom::Rise, ProfileCategory::Cpu, "loop");
     let ended = Verdict { is_ongoing: false, ..rise.clone() };
     let waiting = verdict(Symptom::Rise, ProfileCategory::Waiting, "lock");
     let finding = [Finding { function: "loop".to_owned(), ..Finding::default() }];
-    assert_eq!(mark(&[&ended], &[]), None);
-    assert_eq!(mark(&[&ended, &work], &[]), Some(("work".to_owned(), false)));
-    assert_eq!(mark(&[&work, &rise, &waiting], &[]), Some(("rise".to_owned(), true)));
-    assert_eq!(mark(&[&rise, &waiting], &finding), Some(("waiting".to_owned(), true)));
-    assert_eq!(mark(&[&work, &rise], &finding), Some(("rise".to_owned(), true)));
+    assert_eq!(badge(&[&ended], &[]), None);
+    assert_eq!(badge(&[&ended, &work], &[]), Some(("work".to_owned(), false)));
+    assert_eq!(badge(&[&work, &rise, &waiting], &[]), Some(("rise".to_owned(), true)));
+    assert_eq!(badge(&[&rise, &waiting], &finding), Some(("waiting".to_owned(), true)));
+    assert_eq!(badge(&[&work, &rise], &finding), Some(("rise".to_owned(), true)));
 }

@@ -5,7 +5,7 @@ use flamelake_readings::topic::ProfileCategory;
 
 use super::RECENT;
 use super::cause::Cause;
-use super::grid::{Grid, Measure, Stretch};
+use super::grid::{Grid, Measure, PodInterval};
 use super::lead_kind::LeadKind;
 use crate::finding::{Finding, FindingChart, Harm, Release, ReleaseVerdict, Trouble, TroubleKind};
 
@@ -91,7 +91,7 @@ pub struct Verdict {
     /// By which factor the work has changed.
     pub work: f64,
     /// The baseline and the last minutes of the pod that was judged. `None` for an outage.
-    pub compared: Option<(Baseline, [Stretch; 2])>,
+    pub compared: Option<(Baseline, [PodInterval; 2])>,
     /// The cost of the function, or else the total, before and during the trouble.
     pub chart: FindingChart,
     /// The functions that ran at the same time as they usually do, and were left out.
@@ -112,7 +112,7 @@ impl Verdict {
             harm: matches!(symptom, Symptom::Breaks(Restarts { are_certain: true, .. })).then_some(Harm::Restarts),
             measure: grid.measure.clone(),
             is_from_machines: grid.is_from_machines,
-            may_be_idle: grid.excuses.skips_idle_time,
+            may_be_idle: grid.suppression_hints.skips_idle_time,
             cause: Cause::default(),
             pods: Vec::new(),
             dead_pods: grid.list_dead_pods(onset),

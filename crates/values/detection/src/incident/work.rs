@@ -24,7 +24,7 @@ pub struct MainKind<'a> {
     pub work_in_stacks: Option<f64>,
 }
 
-/// The growth of the work between the two stretches of a suspicion.
+/// The growth of the work between the two intervals of a suspicion.
 pub(super) struct Work<'a> {
     main: &'a History,
     suspicion: &'a Suspicion,

@@ -1,13 +1,13 @@
-//! The mark that the start page shows for a service (docs/design/overview.md#leads).
+//! The badge that the start page shows for a service (docs/design/overview.md#leads).
 
-use super::{FirstLead, FirstLeadList};
+use super::{Badge, BadgeList};
 use crate::finding::Finding;
 pub use crate::incident::lead_kind::LeadKind;
 use crate::incident::ranking::list_current;
 use crate::incident::verdict::Verdict;
 
-impl FirstLead {
-    /// Returns the mark for the first of the ranked `verdicts` that goes on, and that verdict. `findings` are the service's open ones.
+impl Badge {
+    /// Returns the badge for the first of the ranked `verdicts` that goes on, and that verdict. `findings` are the service's open ones.
     pub fn choose<'a>(service: &str, verdicts: &'a [Verdict], findings: &[Finding]) -> Option<(Self, &'a Verdict)> {
         let current = list_current(verdicts, findings);
         let (first, others) = current.split_first()?;
@@ -17,13 +17,13 @@ impl FirstLead {
         Some((Self { harm, ..Self::new(service, first, second.copied()) }, *first))
     }
 
-    /// Creates the mark of the verdicts about one trouble, of which there must be at least one.
+    /// Creates the badge of the verdicts about one trouble, of which there must be at least one.
     pub fn from_trouble(service: &str, verdicts: &[&Verdict]) -> Self {
         let harm = verdicts.iter().find_map(|verdict| verdict.harm);
         Self { harm, ..Self::new(service, verdicts[0], verdicts.get(1).copied()) }
     }
 
-    /// Creates the mark of the verdict `first`, without harm. Its text also describes `second`.
+    /// Creates the badge of the verdict `first`, without harm. Its text also describes `second`.
     fn new(service: &str, first: &Verdict, second: Option<&Verdict>) -> Self {
         let kind = first.kind();
         Self {
@@ -39,12 +39,12 @@ impl FirstLead {
     }
 }
 
-impl FirstLeadList {
+impl BadgeList {
     /// Joins the lists of several tenants. The order stays, and each kind of note is kept once.
     pub fn join(lists: impl IntoIterator<Item = Self>) -> Self {
         let mut all = Self::default();
         for list in lists {
-            all.marks.extend(list.marks);
+            all.badges.extend(list.badges);
             all.findings.extend(list.findings);
             let known = Vec::from_iter(all.notes.iter().map(|note| note.kind.clone()));
             all.notes.extend(list.notes.into_iter().filter(|note| !known.contains(&note.kind)));
@@ -55,7 +55,7 @@ impl FirstLeadList {
 
     /// Puts harm first, and then the other faults.
     pub fn sort_by_urgency(&mut self) {
-        self.marks.sort_by_key(|mark| (mark.harm.is_none(), !mark.is_fault));
+        self.badges.sort_by_key(|badge| (badge.harm.is_none(), !badge.is_fault));
         self.findings.sort_by_key(|finding| finding.harm.is_none());
     }
 }

@@ -115,18 +115,20 @@ pub struct RegressionImpact {
 impl Regression {
     /// Whether the regression is still present in any environment.
     pub fn is_still_present(&self) -> bool {
-        self.courses.iter().any(|course| course.is_open)
+        self.courses.iter().any(|recovery_status| recovery_status.is_open)
     }
 
     /// Returns the size of the regression, and a sentence that describes it. `service_cost_per_second` is the cost of the whole service.
     /// Both costs are in the profile type's unit per second.
     pub fn estimate_impact(&self, resource: MeasuredResource, service_cost_per_second: f64) -> RegressionImpact {
-        let courses = || self.courses.iter().filter(|course| course.is_open == self.is_still_present());
-        let part = courses().map(|course| course.affected).sum::<f64>() / service_cost_per_second;
+        let courses =
+            || self.courses.iter().filter(|recovery_status| recovery_status.is_open == self.is_still_present());
+        let part = courses().map(|recovery_status| recovery_status.affected).sum::<f64>() / service_cost_per_second;
         // A canary serves only a small part of the traffic, so scale its extra cost up to what a full rollout would cost.
         let is_projected =
             self.is_still_present() && self.onset.cause == RegressionCause::Release && 0.0 < part && part < CANARY_PART;
-        let growth = courses().map(|course| course.growth).fold(CostGrowth::default(), CostGrowth::plus);
+        let growth =
+            courses().map(|recovery_status| recovery_status.growth).fold(CostGrowth::default(), CostGrowth::plus);
         let growth = if is_projected { growth.times(1.0 / part) } else { growth };
         let mut change = CostScope::AllPods.qualify(&resource.describe_change(growth.expected, growth.actual));
         let amount = CostScope::AllPods.qualify(&format_rate(resource, growth.actual_minus_expected()));

@@ -13,10 +13,14 @@ const STAGES_MAX: usize = 200;
 ///
 /// The result is the earlier stage with the most running processes when `stage` began. If none was running, it is the stage that ended
 /// last. It must have warmed up by then, because versions that begin together run side by side.
-pub(super) fn find_predecessor(stages: &[Stage], stage: usize, is_usable: impl Fn(usize) -> bool) -> Option<usize> {
+pub(super) fn find_predecessor(
+    stages: &[VersionPeriod],
+    stage: usize,
+    is_usable: impl Fn(usize) -> bool,
+) -> Option<usize> {
     let since_ms = stages[stage].span().from_ms;
     let last_minute = TimeRange::half_open(since_ms - MINUTE_MS, since_ms);
-    let has_warmed_up = |earlier: &Stage| earlier.moment(earlier.warm_up_ms) < since_ms;
+    let has_warmed_up = |earlier: &VersionPeriod| earlier.moment(earlier.warm_up_ms) < since_ms;
     (0..stage).filter(|earlier| has_warmed_up(&stages[*earlier]) && is_usable(*earlier)).max_by_key(|earlier| {
         let earlier = &stages[*earlier];
         (earlier.fleet.time_in(last_minute.intersection(earlier.span())), earlier.span().until_ms)
@@ -26,7 +30,7 @@ pub(super) fn find_predecessor(stages: &[Stage], stage: usize, is_usable: impl F
 /// A period in which one version of a service ran, until another version started. If the version is deployed again later, that is a new
 /// stage.
 #[derive(Debug)]
-pub(super) struct Stage {
+pub(super) struct VersionPeriod {
     pub(super) version: String,
     pub(super) fleet: ServiceUsageHistory,
     /// The spans in which the version had running processes. Ascending, and never empty. A periodic job has many.
@@ -34,7 +38,7 @@ pub(super) struct Stage {
     pub(super) warm_up_ms: i64,
 }
 
-impl Stage {
+impl VersionPeriod {
     /// Divides the time in which the processes of `fleet` ran into stages, oldest first. A stage is a period in which one version ran.
     pub(super) fn list(fleet: &ServiceUsageHistory) -> Vec<Self> {
         let versions = fleet.versions();

@@ -114,7 +114,10 @@ impl RegressionSearch {
             }
             scan.find_drift();
             let courses = scan.courses;
-            self.regressions.iter_mut().zip(courses).for_each(|(regression, course)| regression.courses.extend(course));
+            self.regressions
+                .iter_mut()
+                .zip(courses)
+                .for_each(|(regression, recovery_status)| regression.courses.extend(recovery_status));
         }
     }
 }
@@ -466,7 +469,8 @@ impl<'a> Scan<'a> {
         // without a release matches a known one in the same code. The known one must have begun at about the same time, or still have been
         // present when `new` began.
         let is_same = |(old, here): (&Regression, &Option<RegressionInEnvironment>)| {
-            let lasts = old.courses.iter().chain(here).any(|course| course.seen_ms > Some(new.since_ms));
+            let lasts =
+                old.courses.iter().chain(here).any(|recovery_status| recovery_status.seen_ms > Some(new.since_ms));
             let is_near = (old.since_ms - new.since_ms).abs() < SIDE_MS;
             let is_related = new.function.is_empty() || !intersect(&paths(old), &paths(&new)).is_empty();
             match (old.onset.cause, new.onset.cause) {
@@ -494,11 +498,12 @@ impl<'a> Scan<'a> {
         let regression = &mut self.search.regressions[at];
         if cause == RegressionCause::Release
             || cause == regression.onset.cause
-                && self.courses[at].as_ref().is_none_or(|course| course.seen_ms.is_none())
+                && self.courses[at].as_ref().is_none_or(|recovery_status| recovery_status.seen_ms.is_none())
         {
             regression.since_ms = regression.since_ms.min(since_ms);
-            let course = regression.follow(self.timeline, &self.requests, Some(baseline), since_ms);
-            self.courses[at] = course.filter(|course| course.seen_ms.is_some()).or(of_contrast);
+            let recovery_status = regression.follow(self.timeline, &self.requests, Some(baseline), since_ms);
+            self.courses[at] =
+                recovery_status.filter(|recovery_status| recovery_status.seen_ms.is_some()).or(of_contrast);
         }
         at
     }

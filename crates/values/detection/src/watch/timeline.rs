@@ -14,7 +14,7 @@ use flamelake_model::{HOUR_MS, MINUTE_MS, TimeRange};
 
 use super::builds::{Build, MatchedBuilds};
 use super::fleet::{ProfileSelection, ReadCallTreeFn, ServiceUsageHistory, USAGE_HISTORY_STEP_MS};
-use super::release::{Stage, find_predecessor};
+use super::release::{VersionPeriod, find_predecessor};
 
 /// The preferred length of each of the two periods that are compared: the baseline, and the time after a change. A release must run for at
 /// least half of this time to pass.
@@ -29,7 +29,7 @@ const PROCESSES_MAX: usize = 4;
 /// functions are untypical. The comparison assumes that this affects about three minutes' worth of the process's samples.
 const WARM_UP_ERROR_MS: f64 = 3.0 * MINUTE_MS as f64;
 
-impl Stage {
+impl VersionPeriod {
     /// Divides the time in which this version ran, after its warm-up, into slices of about `slice_ms`.
     ///
     /// The first hour gets at least [`PERIOD_COUNT`] slices, because the regression test needs that many. This minimum does not apply to a
@@ -76,7 +76,7 @@ pub(super) struct Timeline<'a> {
     /// The name of the environment.
     pub(super) name: String,
     pub(super) fleet: ServiceUsageHistory,
-    pub(super) stages: Vec<Stage>,
+    pub(super) stages: Vec<VersionPeriod>,
     /// The time slices, sorted by stage (the period in which one version ran) and then by time. Slices without samples are left out.
     pub(super) slices: Vec<Slice>,
     pub(super) call_paths: CallPaths,
@@ -98,7 +98,7 @@ impl<'a> Timeline<'a> {
         known: Vec<Build>,
         stacks: ReadCallTreeFn<'a>,
     ) -> Option<Self> {
-        let stages = Stage::list(&fleet);
+        let stages = VersionPeriod::list(&fleet);
         let parts = [
             fleet.select_profiles_in(fleet.span()?),
             stages.last().map(|stage| stage.fleet.select_profiles_in(stage.span().truncate_to_last_ms(3 * SIDE_MS)))?,
@@ -112,7 +112,7 @@ impl<'a> Timeline<'a> {
         }
         let call_paths = CallPaths::new(subject.usual_sample(), trees.each_ref(), builds.functions);
         drop(trees);
-        let even_ms = stages.iter().map(Stage::running_ms).sum::<i64>() / SLICES as i64;
+        let even_ms = stages.iter().map(VersionPeriod::running_ms).sum::<i64>() / SLICES as i64;
         let slice_ms = (2 * even_ms).clamp(1, SIDE_MS / 2).max(even_ms / 4);
         let mut slices = Vec::new();
         for (at, stage) in stages.iter().enumerate() {
@@ -213,7 +213,7 @@ impl<'a> Timeline<'a> {
         let mut starts = 0;
         let process_ms: i64 = slices.iter().map(|slice| slice.process_ms).sum();
         for Slice { stage, span, .. } in slices {
-            let Stage { fleet, runs, .. } = &self.stages[*stage];
+            let VersionPeriod { fleet, runs, .. } = &self.stages[*stage];
             let own = fleet.average_resource_usage_in(*span);
             usage.per_process += own.per_process / slices.len() as f64;
             usage.processes += own.processes / slices.len() as f64;

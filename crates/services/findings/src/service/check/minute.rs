@@ -9,14 +9,14 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_detection::incident::HISTORY;
-use flamelake_detection::overview::FirstLead;
+use flamelake_detection::overview::Badge;
 use flamelake_model::{DAY_MS, MINUTE_MS, StatusError, TenantId};
 use flamelake_overview::{Overviews, TenantMinute};
 use futures::future::join_all;
 use tokio::sync::{OnceCell, Semaphore};
 
-use self::service::{Judgement, KnownService, ServiceCheck, ServiceMemory, list_known_services};
-use super::hearing::{Excuse, HEARD_WITHIN_MS, Hearing};
+use self::service::{KnownService, ServiceCheck, ServiceCheckResult, ServiceCheckState, list_known_services};
+use super::ingestion_health::{IngestionHealth, RECENT_PUSH_MS, SuppressionReason};
 use crate::scope::is_watched;
 use crate::service::FindingsService;
 use crate::service::keep::document::FindingsDocument;
@@ -45,7 +45,7 @@ impl MinuteCheck {
 /// Gives the verdicts of a minute. Tests of the later steps give their own.
 #[async_trait]
 pub(crate) trait CheckMinute: std::fmt::Debug + Send + Sync {
-    async fn check(&self, task: MinuteTask<'_>, memory: &mut TenantMemory) -> Result<TenantVerdicts, StatusError>;
+    async fn check(&self, task: MinuteTask<'_>, memory: &mut TenantCheckState) -> Result<TenantVerdicts, StatusError>;
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -55,7 +55,7 @@ pub(crate) struct MinuteTask<'a> {
     /// The end of the minute.
     pub(crate) until_ms: i64,
     pub(crate) known: &'a FindingsDocument,
-    pub(crate) hearing: &'a Hearing,
+    pub(crate) ingestion_health: &'a IngestionHealth,
 }
 
 /// The result of one check of a tenant.
@@ -66,9 +66,9 @@ pub(crate) struct TenantVerdicts {
     /// The verdicts that are not stored yet.
     pub(crate) verdicts: Vec<Verdict>,
     /// The harmless reasons for a higher cost.
-    pub(crate) notes: Vec<FirstLead>,
+    pub(crate) notes: Vec<Badge>,
     /// The services that have no new profiles, although they are not silent.
-    pub(crate) excused: BTreeMap<Excuse, Vec<String>>,
+    pub(crate) suppressed: BTreeMap<SuppressionReason, Vec<String>>,
     /// Whether no service sends profiles.
     pub(crate) is_stalled: bool,
     /// The services that could not be judged in full, each with the reason.
@@ -77,8 +77,8 @@ pub(crate) struct TenantVerdicts {
 
 /// What is kept from the previous check of a tenant.
 #[derive(Debug, Default)]
-pub(crate) struct TenantMemory {
-    services: BTreeMap<String, ServiceMemory>,
+pub(crate) struct TenantCheckState {
+    services: BTreeMap<String, ServiceCheckState>,
     /// The services that have sent anything since the day before. They are checked even if they send nothing now.
     names: BTreeSet<String>,
     /// The end of the minute for which `names` were last listed in full.
@@ -102,14 +102,14 @@ struct SharedMinute<'a> {
 
 #[async_trait]
 impl CheckMinute for ProfileCheck {
-    async fn check(&self, task: MinuteTask<'_>, memory: &mut TenantMemory) -> Result<TenantVerdicts, StatusError> {
+    async fn check(&self, task: MinuteTask<'_>, memory: &mut TenantCheckState) -> Result<TenantVerdicts, StatusError> {
         let MinuteTask { findings, tenant, until_ms, .. } = task;
         let minute = &TenantMinute::new(&self.api, tenant, until_ms);
         let known = list_known_services(task.known);
         let mut shared = SharedMinute { task, heard: BTreeSet::new(), has_current_catalog: OnceCell::new() };
         if known.values().any(KnownService::has_incident) {
             shared.refresh_catalog().await?;
-            shared.heard = list_heard(minute, until_ms).await?;
+            shared.heard = list_recently_pushed(minute, until_ms).await?;
         }
         let services = memory.list_services(minute, until_ms).await?;
         let checks = shared.prepare_checks(services, known, memory);
@@ -118,31 +118,32 @@ impl CheckMinute for ProfileCheck {
         let mut is_troubled = task.known.list_incidents().next().is_some();
         for batch in split_into_batches(checks) {
             let runs = Vec::from_iter(batch.into_iter().map(|check| Box::pin(check.run(minute.add_service()))));
-            let (judgements, ()) = futures::join!(join_all(runs), minute.serve_batch());
-            let has_news = judgements.iter().any(|judgement| judgement.has_new_fault);
-            judgements.into_iter().for_each(|judgement| self.keep(judgement, &mut found, memory));
-            is_troubled |= has_news;
+            let (checked_services, ()) = futures::join!(join_all(runs), minute.serve_batch());
+            let has_new_fault = checked_services.iter().any(|checked| checked.has_new_fault);
+            checked_services.into_iter().for_each(|checked| self.keep(checked, &mut found, memory));
+            is_troubled |= has_new_fault;
             // The other batches can take minutes. If this fails, the verdicts are stored with the last ones.
-            if has_news && findings.commit(tenant, task.known, &found.verdicts, |_| ()).await.is_ok() {
+            if has_new_fault && findings.commit(tenant, task.known, &found.verdicts, |_| ()).await.is_ok() {
                 found.verdicts.clear();
             }
         }
-        found.is_stalled = is_troubled && shared.heard.is_empty() && list_heard(minute, until_ms).await?.is_empty();
+        found.is_stalled =
+            is_troubled && shared.heard.is_empty() && list_recently_pushed(minute, until_ms).await?.is_empty();
         Ok(found)
     }
 }
 
 impl ProfileCheck {
-    fn keep(&self, judgement: Judgement, found: &mut TenantVerdicts, memory: &mut TenantMemory) {
-        let Judgement { service, verdicts, excuse, note, .. } = judgement;
+    fn keep(&self, checked: ServiceCheckResult, found: &mut TenantVerdicts, memory: &mut TenantCheckState) {
+        let ServiceCheckResult { service, verdicts, suppression, note, .. } = checked;
         found.verdicts.extend(verdicts);
-        if let Some(excuse) = excuse {
-            found.excused.entry(excuse).or_default().push(service.clone());
+        if let Some(suppression) = suppression {
+            found.suppressed.entry(suppression).or_default().push(service.clone());
         }
         match note {
             Ok(note) => {
                 found.notes.extend(note);
-                memory.services.extend(judgement.memory.reserve(&self.free_bytes).map(|kept| (service, kept)));
+                memory.services.extend(checked.memory.reserve(&self.free_bytes).map(|kept| (service, kept)));
             }
             // What was read while some data was missing must not be used again.
             Err(error) => _ = found.failures.insert(service, error.message),
@@ -162,7 +163,7 @@ impl SharedMinute<'_> {
         &'a self,
         mut services: BTreeMap<String, BTreeSet<String>>,
         mut known: BTreeMap<&str, KnownService<'a>>,
-        memory: &mut TenantMemory,
+        memory: &mut TenantCheckState,
     ) -> Vec<ServiceCheck<'a>> {
         let MinuteTask { findings, tenant, .. } = self.task;
         let limits = findings.deps.limits.for_tenant(tenant);
@@ -173,7 +174,7 @@ impl SharedMinute<'_> {
         let mut old = std::mem::take(&mut memory.services);
         let to_check = |(service, types): (String, BTreeSet<String>)| {
             let known = known.remove(service.as_str()).unwrap_or_default();
-            let memory = old.remove(&service).unwrap_or_else(|| ServiceMemory::new(&service));
+            let memory = old.remove(&service).unwrap_or_else(|| ServiceCheckState::new(&service));
             ServiceCheck { shared: self, service, known, types, memory }
         };
         services.into_iter().map(to_check).collect()
@@ -199,7 +200,7 @@ fn split_into_batches(mut checks: Vec<ServiceCheck<'_>>) -> Vec<Vec<ServiceCheck
     batches
 }
 
-impl TenantMemory {
+impl TenantCheckState {
     /// Lists the services since the day before, each with the profile types that it sends now.
     async fn list_services(
         &mut self,
@@ -218,6 +219,6 @@ impl TenantMemory {
 }
 
 /// Lists the services that have profiles of the last minutes.
-async fn list_heard(minute: &TenantMinute<'_>, until_ms: i64) -> Result<BTreeSet<String>, StatusError> {
-    Ok(minute.list_services(until_ms - HEARD_WITHIN_MS).await?.into_keys().collect())
+async fn list_recently_pushed(minute: &TenantMinute<'_>, until_ms: i64) -> Result<BTreeSet<String>, StatusError> {
+    Ok(minute.list_services(until_ms - RECENT_PUSH_MS).await?.into_keys().collect())
 }

@@ -18,8 +18,8 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::hearing::Hearing;
-use super::minute::{MinuteTask, TenantMemory, TenantVerdicts};
+use super::ingestion_health::IngestionHealth;
+use super::minute::{MinuteTask, TenantCheckState, TenantVerdicts};
 use super::round::LATE_MS;
 use super::round_schedule::SILENT_EVERY_MS;
 use crate::service::keep::document::{FindingsDocument, IncidentCheck, service_key};
@@ -44,12 +44,12 @@ const GAP_STORED_EVERY_MS: i64 = 10 * MINUTE_MS;
 #[derive(Debug)]
 pub(crate) struct MinuteSchedule {
     tenants: Mutex<BTreeMap<TenantLife, Arc<ScheduledTenant>>>,
-    turns: Semaphore,
+    permits: Semaphore,
 }
 
 impl Default for MinuteSchedule {
     fn default() -> Self {
-        Self { tenants: Mutex::default(), turns: Semaphore::new(TENANTS_AT_ONCE) }
+        Self { tenants: Mutex::default(), permits: Semaphore::new(TENANTS_AT_ONCE) }
     }
 }
 
@@ -63,7 +63,7 @@ struct ScheduledTenant {
 
 #[derive(Debug, Default)]
 struct TenantState {
-    memory: TenantMemory,
+    memory: TenantCheckState,
     /// The last delete before the `memory` was filled.
     last_delete: Option<String>,
     /// The time since which the tenant has been idle, and the time of the next query for its profiles.
@@ -79,15 +79,15 @@ impl FindingsService {
     pub async fn run_incident_job(self, stop: CancellationToken) {
         let start_ms = self.now_ms();
         let mut begun_ms = None;
-        let mut greeted_ms = None;
+        let mut discovered_ms = None;
         let mut has_joined = false;
         let mut minutes = FuturesUnordered::new();
         loop {
             let now_ms = self.now_ms();
             let until_ms = start_of_minute(now_ms);
             let is_delayed = (now_ms - start_ms).abs() < START_DELAY_MS;
-            if is_delayed && !has_joined && minutes.is_empty() && greeted_ms.replace(until_ms) != Some(until_ms) {
-                has_joined = stop.run_until_cancelled(self.greet_colleagues()).await.unwrap_or_default();
+            if is_delayed && !has_joined && minutes.is_empty() && discovered_ms.replace(until_ms) != Some(until_ms) {
+                has_joined = stop.run_until_cancelled(self.discover_peers()).await.unwrap_or_default();
             }
             let is_settled = now_ms >= until_ms + SETTLE_MS && (has_joined || !is_delayed);
             if is_settled && begun_ms.replace(until_ms) != Some(until_ms) {
@@ -108,16 +108,16 @@ impl FindingsService {
         self.directories.forget_old(until_ms);
         self.report_lag();
         let unflushed = (self.deps.list_unflushed_tenants)().await;
-        self.hear_colleagues().await;
+        self.poll_peers().await;
         let tenants = match self.schedule_tenants(&unflushed).await {
             Ok(tenants) => tenants,
             Err(error) => return info!(%error, "cannot list the tenants to check for incidents; will retry"),
         };
         let mut checks = Vec::new();
         for (TenantLife { tenant, .. }, own) in &tenants {
-            checks.push(self.take_turn(tenant, own, unflushed.contains(tenant)));
+            checks.push(self.check_when_permitted(tenant, own, unflushed.contains(tenant)));
         }
-        if join_all(checks).await.into_iter().all(|has_had_turn| has_had_turn) {
+        if join_all(checks).await.into_iter().all(|was_permitted| was_permitted) {
             self.metrics.incidents_checked.set(until_ms / SECOND_MS);
         }
         self.report_lag();
@@ -147,7 +147,7 @@ impl FindingsService {
     }
 
     /// Checks a tenant. Returns false if it has to skip this minute, because an earlier one is still waiting.
-    async fn take_turn(&self, tenant: &TenantId, own: &ScheduledTenant, has_unflushed_rows: bool) -> bool {
+    async fn check_when_permitted(&self, tenant: &TenantId, own: &ScheduledTenant, has_unflushed_rows: bool) -> bool {
         let clock = &self.deps.clock;
         if has_unflushed_rows {
             self.progress.of(tenant).share.due_ms.get_or_insert(start_of_minute(self.now_ms()));
@@ -157,14 +157,14 @@ impl FindingsService {
         if state.rests_until > clock.monotonic() {
             clock.sleep(state.rests_until.saturating_sub(clock.monotonic())).await;
         }
-        let _turn = self.minutes.turns.acquire().await;
+        let _permit = self.minutes.permits.acquire().await;
         drop(waiting);
 
         let started = clock.monotonic();
         let is_troubled = self.progress.of(tenant).is_troubled;
         if !is_troubled && !self.is_sending(tenant, &mut state, has_unflushed_rows).await {
             self.progress.of(tenant).rest();
-            state.memory = TenantMemory::default();
+            state.memory = TenantCheckState::default();
         } else if let Err(error) = Box::pin(self.check_tenant(tenant, &mut state)).await {
             warn!(%tenant, %error, "cannot check this tenant for incidents; will retry in a minute");
         }
@@ -209,7 +209,7 @@ impl FindingsService {
         let kept = self.progress.of(tenant).known.clone();
         match kept.filter(|(_, read_ms)| (now_ms - read_ms).abs() < RELOAD_EVERY_MS) {
             Some((known, _)) => Ok(known),
-            // Another querier may have left news behind.
+            // Another querier may have left notifications unsent.
             None => Ok(self.publish(tenant, &self.load_retained(tenant).await?).await),
         }
     }
@@ -224,14 +224,14 @@ impl FindingsService {
         if state.last_delete != last_delete {
             // What was read before a delete may have names of deleted profiles.
             self.refresh_catalog(tenant).await?;
-            state.memory = TenantMemory::default();
+            state.memory = TenantCheckState::default();
             state.last_delete.clone_from(&last_delete);
             self.announce_change(tenant);
         }
         let until_ms = start_of_minute(self.now_ms());
         let arrivals = (self.deps.read_arrivals)(tenant.clone()).await;
-        let hearing = &Hearing::new(until_ms, arrivals, self.find_listening_start_ms(known));
-        let task = MinuteTask { findings: self, tenant, until_ms, known, hearing };
+        let ingestion_health = &IngestionHealth::new(until_ms, arrivals, self.find_listening_start_ms(known));
+        let task = MinuteTask { findings: self, tenant, until_ms, known, ingestion_health };
         let found = self.deps.incidents.0.check(task, &mut state.memory).await?;
         self.report_failures(tenant, &found);
 
@@ -240,9 +240,14 @@ impl FindingsService {
             services: found.services,
             failed: found.failures.len(),
             notes: found.notes,
-            unjudged: found.failures.keys().chain(found.excused.values().flatten()).map(|it| service_key(it)).collect(),
-            excuses: hearing.write_notes(&found.excused),
-            listening_since_ms: hearing.since_ms,
+            unjudged: found
+                .failures
+                .keys()
+                .chain(found.suppressed.values().flatten())
+                .map(|it| service_key(it))
+                .collect(),
+            suppressions: ingestion_health.write_notes(&found.suppressed),
+            listening_since_ms: ingestion_health.since_ms,
             is_stalled: found.is_stalled,
         };
         self.progress.of(tenant).finish_check(check.clone(), last_delete);
@@ -264,7 +269,7 @@ impl FindingsService {
         if !must_commit && !has_new_gap(known, &own) {
             return Ok(());
         }
-        let check = self.join_with_colleagues(tenant, known).await;
+        let check = self.join_with_peers(tenant, known).await;
         if !must_commit && check.is_none() {
             return Ok(());
         }

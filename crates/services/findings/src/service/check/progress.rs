@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::roles::inquiry::{
+use flamelake_api::roles::broadcast::{
     ClusterBroadcastHandler, decode_cluster_message_from_json, encode_cluster_message_as_json,
 };
 use flamelake_config::LimitsSource;
@@ -18,21 +18,22 @@ use serde::{Deserialize, Serialize};
 use crate::service::keep::document::{FindingsDocument, IncidentCheck};
 
 /// The other queriers ask once a minute, so they hear of each change.
-const CHANGE_TOLD_MS: i64 = 90_000;
+const CHANGE_REPORTED_MS: i64 = 90_000;
 
 /// A request from one querier to all queriers.
 #[derive(Serialize, Deserialize)]
-pub(super) enum Inquiry {
-    /// Gets a [`QuerierNews`].
-    News,
-    /// Gets a [`Share`]. `last_delete` is that of the tenant's stored document.
+pub(super) enum PeerRequest {
+    /// Gets a [`PeerStatus`].
+    #[serde(rename = "News")]
+    Status,
+    /// Gets a [`PeerProgress`]. `last_delete` is that of the tenant's stored document.
     Share { tenant: String, last_delete: Option<String> },
 }
 
-/// What a querier says about all its tenants.
+/// What a querier reports to its peers about all its tenants.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct QuerierNews {
+pub(super) struct PeerStatus {
     /// Whether it has begun to check for incidents.
     pub(super) is_checking: bool,
     /// The tenants whose documents it has just changed.
@@ -42,20 +43,21 @@ pub(super) struct QuerierNews {
 /// How far one querier has checked a tenant.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Share {
+pub(super) struct PeerProgress {
     /// Its last check for incidents.
     pub(super) check: Option<IncidentCheck>,
     /// The end of the first minute that it has not checked. `None` while the tenant is idle.
     pub(super) due_ms: Option<i64>,
     /// The end of its last round, and that of the last one which saw services.
     pub(super) watched_ms: Option<i64>,
-    pub(super) census_ms: Option<i64>,
+    #[serde(rename = "census_ms")]
+    pub(super) counted_ms: Option<i64>,
 }
 
 /// What a querier knows about one tenant.
 #[derive(Debug, Default)]
 pub(super) struct TenantProgress {
-    pub(super) share: Share,
+    pub(super) share: PeerProgress,
     /// The last delete before the check of the `share`.
     pub(super) last_delete: Option<String>,
     /// The stored document without its history, and when it was read. `None` if it must be read again.
@@ -112,23 +114,23 @@ impl CheckProgress {
         state.tenants.iter_mut().filter(|(life, _)| is_outdated(&life.tenant)).for_each(|(_, own)| own.known = None);
     }
 
-    fn tell_news(&self) -> QuerierNews {
+    fn report_status(&self) -> PeerStatus {
         let now_ms = self.clock.unix_nanos() / 1_000_000;
         let is_recent =
-            |own: &TenantProgress| own.changed_ms.is_some_and(|at_ms| (now_ms - at_ms).abs() < CHANGE_TOLD_MS);
+            |own: &TenantProgress| own.changed_ms.is_some_and(|at_ms| (now_ms - at_ms).abs() < CHANGE_REPORTED_MS);
         let state = self.state.lock();
         let changed = state.tenants.iter().filter(|(_, own)| is_recent(own)).map(|(life, _)| life.tenant.to_string());
-        QuerierNews { is_checking: state.is_checking, changed: changed.collect() }
+        PeerStatus { is_checking: state.is_checking, changed: changed.collect() }
     }
 
     /// A check from before the last delete may have names of deleted profiles, so it is left out.
-    fn tell_share(&self, tenant: &TenantId, last_delete: Option<&String>) -> Share {
+    fn report_share(&self, tenant: &TenantId, last_delete: Option<&String>) -> PeerProgress {
         let life = self.limits.lives().current(tenant);
         let mut state = self.state.lock();
-        let Some(own) = state.tenants.get_mut(&life) else { return Share::default() };
+        let Some(own) = state.tenants.get_mut(&life) else { return PeerProgress::default() };
         own.known.take_if(|(known, _)| known.erased.last() != last_delete);
         let check = own.share.check.clone().filter(|_| own.last_delete.as_ref() == last_delete);
-        Share { check, ..own.share.clone() }
+        PeerProgress { check, ..own.share.clone() }
     }
 }
 
@@ -140,7 +142,7 @@ impl TenantProgress {
     }
 
     pub(super) fn rest(&mut self) {
-        self.share = Share { check: None, due_ms: None, ..self.share };
+        self.share = PeerProgress { check: None, due_ms: None, ..self.share };
         self.known = None;
     }
 }
@@ -149,10 +151,10 @@ impl TenantProgress {
 impl ClusterBroadcastHandler for CheckProgress {
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
         Ok(match decode_cluster_message_from_json(request)? {
-            Inquiry::News => encode_cluster_message_as_json(&self.tell_news()),
-            Inquiry::Share { tenant, last_delete } => {
+            PeerRequest::Status => encode_cluster_message_as_json(&self.report_status()),
+            PeerRequest::Share { tenant, last_delete } => {
                 let tenant = TenantId::parse(&tenant).map_err(|error| StatusError::from_error_with_code(&error))?;
-                encode_cluster_message_as_json(&self.tell_share(&tenant, last_delete.as_ref()))
+                encode_cluster_message_as_json(&self.report_share(&tenant, last_delete.as_ref()))
             }
         })
     }

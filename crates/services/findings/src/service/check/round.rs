@@ -22,7 +22,7 @@ pub(crate) const DELAY_MS: i64 = MINUTE_MS;
 /// timestamp is its start, and the profile may cover a long time or wait in an agent or a collector. The value equals the default of
 /// `validation.reject-older-than`.
 pub(crate) const LATE_MS: i64 = HOUR_MS;
-/// A round without news is stored only this often. A querier that takes over repeats the checks that followed.
+/// A round without changes is stored only this often. A querier that takes over repeats the checks that followed.
 const PROGRESS_STORED_EVERY_MS: i64 = HOUR_MS;
 const REFRESH_DAYS_MAX: i64 = 31;
 /// Results are stored this often, so that a long check of many services loses little when its process is killed.
@@ -57,7 +57,7 @@ impl FindingsService {
         let span = TimeRange::half_open(from_ms.clamp(until_ms - DAY_MS, until_ms), until_ms);
         let recent = TimeRange::half_open(span.from_ms - LATE_MS, until_ms);
         let mut services = reader.list_services(&Selector::all(), recent).await?;
-        let census = count_services(&reader, &services, until_ms);
+        let service_counts = count_services(&reader, &services, until_ms);
         // A release that waits for its verdict is checked even if its service has no new profiles.
         for stored in known.releases.iter().filter(|stored| stored.release.verdict == ReleaseVerdict::Pending) {
             services.entry(stored.release.service.clone()).or_default();
@@ -70,8 +70,8 @@ impl FindingsService {
             // Never move the time of the last check backwards, because a concurrent check may have got further. Also cap it at the present,
             // in case the clock of an earlier writer was ahead.
             document.watched_ms = document.watched_ms.max(Some(until_ms)).min(Some(reader.now_ms));
-            if let Some((census, with_memory)) = &census {
-                document.set_census(*census, with_memory);
+            if let Some((service_counts, with_memory)) = &service_counts {
+                document.set_service_counts(*service_counts, with_memory);
             }
         };
         // A longer round may have stored verdicts already.
@@ -80,7 +80,7 @@ impl FindingsService {
         let document = if is_calm { stored } else { self.commit(tenant, &known, &verdicts, finish).await? };
         let share = &mut self.progress.of(tenant).share;
         share.watched_ms = Some(until_ms);
-        share.census_ms = census.as_ref().map(|_| until_ms).or(share.census_ms);
+        share.counted_ms = service_counts.as_ref().map(|_| until_ms).or(share.counted_ms);
         Ok(document)
     }
 
@@ -114,13 +114,13 @@ impl FindingsService {
         let _guard = RefreshGuard(self, tenant);
         let known = self.load_retained(tenant).await?;
         let services = reader.list_services(&service.map_or_else(Selector::all, select_service), span).await?;
-        let census = count_services(&reader, &services, span.until_ms).filter(|_| service.is_none());
+        let service_counts = count_services(&reader, &services, span.until_ms).filter(|_| service.is_none());
         let (verdicts, failure) = self.inspect(&reader, &known, &services, span, InspectionTrigger::Refresh).await?;
         let finish = |document: &mut FindingsDocument| {
-            if let Some((census, with_memory)) = &census
-                && document.census.is_none_or(|old| old.until_ms <= census.until_ms)
+            if let Some((service_counts, with_memory)) = &service_counts
+                && document.service_counts.is_none_or(|old| old.until_ms <= service_counts.until_ms)
             {
-                document.set_census(*census, with_memory);
+                document.set_service_counts(*service_counts, with_memory);
             }
         };
         self.commit(tenant, &known, &verdicts, finish).await?;
@@ -176,7 +176,7 @@ fn is_only_progress(
     changed.apply(verdicts, now_ms);
     finish(&mut changed);
     changed.watched_ms = stored.watched_ms;
-    if let Some((new, old)) = changed.census.as_mut().zip(stored.census) {
+    if let Some((new, old)) = changed.service_counts.as_mut().zip(stored.service_counts) {
         new.until_ms = old.until_ms;
     }
     changed == *stored
@@ -195,11 +195,11 @@ fn count_services(
     let with_memory = BTreeSet::from_iter(
         watched().filter(|(_, inventory)| inventory.can_show_leaks()).map(|(name, _)| service_key(name)),
     );
-    let census = ServiceCounts {
+    let service_counts = ServiceCounts {
         until_ms,
         services: watched().count(),
         with_versions: watched().filter(|(_, inventory)| !inventory.rollouts.is_empty()).count(),
         with_memory: with_memory.len(),
     };
-    (census.services > 0).then_some((census, with_memory))
+    (service_counts.services > 0).then_some((service_counts, with_memory))
 }

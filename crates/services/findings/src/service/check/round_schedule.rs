@@ -58,12 +58,12 @@ impl FindingsService {
     #[boxed]
     pub async fn run(self, stop: CancellationToken) {
         let rounds = async {
-            let mut agenda = WatchState::default();
+            let mut schedule = WatchState::default();
             let mut pause = self.interval;
             loop {
                 self.deps.clock.sleep(pause).await;
                 let started = self.deps.clock.monotonic();
-                if let Err(error) = Box::pin(self.visit_owned_tenants(&mut agenda)).await {
+                if let Err(error) = Box::pin(self.visit_owned_tenants(&mut schedule)).await {
                     info!(%error, "cannot list the tenants to check for findings; will retry");
                 }
                 // Pause for at least a fifth of the interval, even if checking all tenants took longer than the interval.
@@ -77,23 +77,23 @@ impl FindingsService {
     }
 
     /// Runs one periodic check for findings on each tenant that this process is responsible for.
-    pub(crate) async fn visit_owned_tenants(&self, agenda: &mut WatchState) -> Result<(), StatusError> {
+    pub(crate) async fn visit_owned_tenants(&self, schedule: &mut WatchState) -> Result<(), StatusError> {
         let limits = &self.deps.limits;
         let now_ms = self.now_ms();
         // Refresh the cached list of tenants with findings once per hour. Use the absolute time difference, so that a large backward jump
         // of the clock also triggers a refresh.
-        if agenda.marked_ms.is_none_or(|at_ms| (now_ms - at_ms).abs() >= HOUR_MS) {
-            agenda.marked = self.store.list_tenants_with_findings().await?.into_iter().collect();
-            agenda.marked_ms = Some(now_ms);
+        if schedule.marked_ms.is_none_or(|at_ms| (now_ms - at_ms).abs() >= HOUR_MS) {
+            schedule.marked = self.store.list_tenants_with_findings().await?.into_iter().collect();
+            schedule.marked_ms = Some(now_ms);
         }
         let mut tenants = self.list_tenants_to_check(&(self.deps.list_unflushed_tenants)().await).await?;
-        tenants.extend(agenda.marked.iter().cloned());
+        tenants.extend(schedule.marked.iter().cloned());
         let owned: BTreeSet<TenantId> = tenants.into_iter().filter(|tenant| (self.deps.owns)(tenant)).collect();
         let lives = limits.lives();
         let is_gone = |tenant: &TenantId, notes: &mut TenantWatchState| {
             !owned.contains(tenant) || notes.life != lives.current_life_number(tenant)
         };
-        for (tenant, _) in agenda.tenants.extract_if(.., is_gone) {
+        for (tenant, _) in schedule.tenants.extract_if(.., is_gone) {
             self.metrics.set_open(&tenant, OpenCounts::default());
             self.pause_expiry(&tenant);
         }
@@ -103,8 +103,8 @@ impl FindingsService {
                 unwatched_ms: now_ms - DELAY_MS,
                 ..TenantWatchState::default()
             };
-            let is_marked = agenda.marked.contains(&tenant);
-            let notes = agenda.tenants.entry(tenant.clone()).or_insert_with(new);
+            let is_marked = schedule.marked.contains(&tenant);
+            let notes = schedule.tenants.entry(tenant.clone()).or_insert_with(new);
             if let Err(error) = Box::pin(self.visit(&tenant, notes, is_marked)).await {
                 warn!(%tenant, %error, "cannot analyse this tenant's profiles for problems such as regressions and leaks; will retry automatically");
             }

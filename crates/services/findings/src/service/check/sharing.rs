@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use flamelake_api::roles::inquiry::ClusterBroadcastTopic;
+use flamelake_api::roles::broadcast::ClusterBroadcastTopic;
 use flamelake_model::{MINUTE_MS, StatusError, TenantId};
 use flamelake_readings::reading::QueryResultCaveat;
 use parking_lot::Mutex;
 
-use super::hearing::find_listening_start_ms;
-use super::progress::{Inquiry, QuerierNews, Share};
+use super::ingestion_health::find_listening_start_ms;
+use super::progress::{PeerProgress, PeerRequest, PeerStatus};
 use crate::scope::is_watched;
 use crate::service::FindingsService;
 use crate::service::keep::apply::RETURN_MS;
@@ -18,12 +18,12 @@ use crate::service::keep::document::{FindingsDocument, IncidentCheck};
 /// The start page says that the check is behind if a minute has waited for this long after its end.
 const BEHIND_MS: i64 = 3 * MINUTE_MS;
 
-/// What this querier has last heard from the others.
+/// The last known state of the other queriers.
 #[derive(Debug, Default)]
-pub(crate) struct Colleagues(Mutex<Heard>);
+pub(crate) struct Peers(Mutex<PeerState>);
 
 #[derive(Debug, Default)]
-struct Heard {
+struct PeerState {
     /// The queriers that have answered.
     names: BTreeSet<String>,
     /// Whether another querier was checking when this one started. If so, this start is not a gap of the server.
@@ -31,28 +31,30 @@ struct Heard {
 }
 
 impl FindingsService {
-    /// Finds out whether this querier has joined others that are checking, and returns that.
-    pub(super) async fn greet_colleagues(&self) -> bool {
-        let answers = self.deps.members.broadcast::<QuerierNews>(ClusterBroadcastTopic::Checks, &Inquiry::News).await;
-        let has_joined = answers.iter().any(|answer| answer.result.as_ref().is_ok_and(|news| news.is_checking));
-        self.colleagues.0.lock().has_joined = has_joined;
+    /// Asks the other queriers at startup whether any of them is already checking, and returns that.
+    pub(super) async fn discover_peers(&self) -> bool {
+        let answers =
+            self.deps.members.broadcast::<PeerStatus>(ClusterBroadcastTopic::Checks, &PeerRequest::Status).await;
+        let has_joined = answers.iter().any(|answer| answer.result.as_ref().is_ok_and(|status| status.is_checking));
+        self.peers.0.lock().has_joined = has_joined;
         has_joined
     }
 
     /// Returns since when the server has listened to a tenant without a gap, if there was one.
     pub(crate) fn find_listening_start_ms(&self, known: &FindingsDocument) -> Option<i64> {
-        find_listening_start_ms(known, if self.colleagues.0.lock().has_joined { i64::MIN } else { self.started_ms })
+        find_listening_start_ms(known, if self.peers.0.lock().has_joined { i64::MIN } else { self.started_ms })
     }
 
     /// Asks all queriers, once for all tenants, which documents they have changed.
-    pub(super) async fn hear_colleagues(&self) {
-        let answers = self.deps.members.broadcast::<QuerierNews>(ClusterBroadcastTopic::Checks, &Inquiry::News).await;
+    pub(super) async fn poll_peers(&self) {
+        let answers =
+            self.deps.members.broadcast::<PeerStatus>(ClusterBroadcastTopic::Checks, &PeerRequest::Status).await;
         let names = BTreeSet::from_iter(answers.iter().filter(|it| it.result.is_ok()).map(|it| it.member.clone()));
-        let mut heard = self.colleagues.0.lock();
+        let mut peers = self.peers.0.lock();
         // A querier that has gone may have stored incidents, and sent none of them.
-        let has_lost_one = !heard.names.is_subset(&names);
-        heard.names = names;
-        drop(heard);
+        let has_lost_one = !peers.names.is_subset(&names);
+        peers.names = names;
+        drop(peers);
         let is_alone = answers.len() == 1;
         let changed =
             BTreeSet::from_iter(answers.into_iter().filter_map(|it| it.result.ok()).flat_map(|it| it.changed));
@@ -83,32 +85,29 @@ impl FindingsService {
         document.incident_check = join_checks(&shares).or(document.incident_check);
         let shares = || shares.iter().flatten();
         document.watched_ms = shares().filter_map(|share| share.watched_ms).chain(document.watched_ms).max();
-        if let Some(census) = &mut document.census {
-            census.until_ms = shares().filter_map(|share| share.census_ms).fold(census.until_ms, i64::max);
+        if let Some(service_counts) = &mut document.service_counts {
+            service_counts.until_ms =
+                shares().filter_map(|share| share.counted_ms).fold(service_counts.until_ms, i64::max);
         }
         document.delay = shares().filter_map(|share| share.due_ms).min().and_then(|it| note_delay(it, self.now_ms()));
         Ok(document)
     }
 
     /// Returns the check of all the tenant's services, or `None` if the part of a querier is missing.
-    pub(super) async fn join_with_colleagues(
-        &self,
-        tenant: &TenantId,
-        known: &FindingsDocument,
-    ) -> Option<IncidentCheck> {
+    pub(super) async fn join_with_peers(&self, tenant: &TenantId, known: &FindingsDocument) -> Option<IncidentCheck> {
         join_checks(&self.ask_for_shares(tenant, known).await)
     }
 
     /// Has `None` for each querier that has not answered.
-    async fn ask_for_shares(&self, tenant: &TenantId, document: &FindingsDocument) -> Vec<Option<Share>> {
-        let inquiry = Inquiry::Share { tenant: tenant.to_string(), last_delete: document.erased.last().cloned() };
-        let answers = self.deps.members.broadcast::<Share>(ClusterBroadcastTopic::Checks, &inquiry).await;
+    async fn ask_for_shares(&self, tenant: &TenantId, document: &FindingsDocument) -> Vec<Option<PeerProgress>> {
+        let request = PeerRequest::Share { tenant: tenant.to_string(), last_delete: document.erased.last().cloned() };
+        let answers = self.deps.members.broadcast::<PeerProgress>(ClusterBroadcastTopic::Checks, &request).await;
         answers.into_iter().map(|answer| answer.result.ok()).collect()
     }
 }
 
 /// Returns `None` unless every querier has a check, because the services of the others would seem calm.
-fn join_checks(shares: &[Option<Share>]) -> Option<IncidentCheck> {
+fn join_checks(shares: &[Option<PeerProgress>]) -> Option<IncidentCheck> {
     let checks: Option<Vec<IncidentCheck>> = shares.iter().map(|share| share.as_ref()?.check.clone()).collect();
     checks?.into_iter().reduce(IncidentCheck::join)
 }

@@ -70,7 +70,7 @@ impl FindingsDocument {
     /// Links the finding that has just opened at `place` with those that the other check has for the same cost.
     pub(super) fn link(&mut self, place: usize, now_ms: i64) {
         let is_incident = self.findings[place].finding.kind.is_incident();
-        // Harm is news, even if the cost is known.
+        // Harm causes a notification, even if the cost is known.
         if self.findings[place].finding.harm.is_some() {
             return;
         }

@@ -5,14 +5,14 @@
 use std::cmp::Reverse;
 
 use flamelake_detection::finding::{FindingEventKind, FindingKind};
-use flamelake_detection::overview::FirstLead;
+use flamelake_detection::overview::Badge;
 use flamelake_model::DAY_MS;
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_wire::alerts::AlertReceipt;
 
 use super::apply::RETURN_MS;
 use super::document::{FindingsDocument, service_key};
-use super::firing::{FOLLOW_UP_MS, Firing};
+use super::firing::{FOLLOW_UP_MS, FiringAlert};
 use super::life::StoredFinding;
 
 /// An alert that began longer ago is not answered, so its repeats need not be remembered.
@@ -27,7 +27,7 @@ const FIRINGS_MAX: usize = 1000;
 pub(crate) enum Explanation<'a> {
     Finding(&'a StoredFinding),
     /// A harmless reason for a higher cost.
-    Note(&'a FirstLead),
+    Note(&'a Badge),
     Calm,
     /// There is no current check, or it may not have seen this service.
     Unknown,
@@ -35,7 +35,7 @@ pub(crate) enum Explanation<'a> {
 
 impl FindingsDocument {
     /// Stores the firings that are new.
-    pub(crate) fn add_firings(&mut self, firings: &[Firing], now_ms: i64) -> AlertReceipt {
+    pub(crate) fn add_firings(&mut self, firings: &[FiringAlert], now_ms: i64) -> AlertReceipt {
         let mut receipt = AlertReceipt::default();
         let mut room = FOLLOWED_MAX.saturating_sub(self.firings.iter().filter(|it| it.is_followed(now_ms)).count());
         for new in firings {
@@ -84,7 +84,7 @@ impl FindingsDocument {
             finding.service == service && is_current && (namespace.is_empty() || own.is_none_or(|own| own == namespace))
         };
         self.findings.iter().filter(coincides).min_by_key(|it| {
-            let rank = it.clues.rank.unwrap_or(usize::MAX);
+            let rank = it.detector_state.rank.unwrap_or(usize::MAX);
             (!it.finding.kind.is_incident(), Reverse(it.finding.seen_ms), rank)
         })
     }

@@ -49,7 +49,7 @@ impl FindingsService {
     pub(crate) async fn publish(&self, tenant: &TenantId, retained: &FindingsDocument) -> Arc<FindingsDocument> {
         self.update_open_gauge(tenant, retained);
         let known = self.remember(tenant, retained);
-        Box::pin(self.queue_news(tenant, retained)).await;
+        Box::pin(self.queue_notifications(tenant, retained)).await;
         known
     }
 

@@ -4,14 +4,14 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_detection::finding::{Dismissal, Finding, FindingKind, FindingState, Release};
-use flamelake_detection::overview::FirstLead;
+use flamelake_detection::overview::Badge;
 use flamelake_detection::watch::LeakDetectionSensitivity;
 use flamelake_model::MINUTE_MS;
 use flamelake_readings::reading::QueryResultCaveat;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::firing::Firing;
+use super::firing::FiringAlert;
 use super::life::StoredFinding;
 use crate::metrics::OpenCounts;
 
@@ -30,7 +30,8 @@ pub(crate) struct FindingsDocument {
     /// The time up to which the periodic checks have examined the tenant's profiles, in Unix milliseconds. A check that a client requests
     /// does not advance it.
     pub(crate) watched_ms: Option<i64>,
-    pub(crate) census: Option<ServiceCounts>,
+    #[serde(rename = "census")]
+    pub(crate) service_counts: Option<ServiceCounts>,
     /// For each service, the kinds of leaks that the last check had enough profiles to detect. The key is the hashed service name from
     /// [`service_key`].
     pub(crate) leak_coverage: BTreeMap<String, LeakDetectionSensitivity>,
@@ -42,7 +43,7 @@ pub(crate) struct FindingsDocument {
     pub(crate) dismissals: BTreeMap<String, Dismissal>,
     /// The team's own alerts of the last day, the oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) firings: Vec<Firing>,
+    pub(crate) firings: Vec<FiringAlert>,
     /// For each chat to which a querier is posting, the time until which no other querier may.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) claims: BTreeMap<String, i64>,
@@ -70,13 +71,14 @@ pub(crate) struct IncidentCheck {
     /// The number of services that could not be judged.
     pub(crate) failed: usize,
     /// The harmless reasons for a higher cost, such as more traffic.
-    pub(crate) notes: Vec<FirstLead>,
+    pub(crate) notes: Vec<Badge>,
     /// The [`service_key`] of each service that has failed, or whose new profiles are late or refused.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) unjudged: BTreeSet<String>,
     /// Why some absences of profiles are not incidents.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) excuses: Vec<QueryResultCaveat>,
+    #[serde(rename = "excuses")]
+    pub(crate) suppressions: Vec<QueryResultCaveat>,
     /// The end of the last gap that the server itself may have caused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) listening_since_ms: Option<i64>,
@@ -90,8 +92,8 @@ impl IncidentCheck {
     pub(crate) fn join(mut self, other: Self) -> Self {
         self.notes.extend(other.notes);
         self.unjudged.extend(other.unjudged);
-        for excuse in other.excuses {
-            self.excuses.extend((!self.excuses.contains(&excuse)).then_some(excuse));
+        for suppression in other.suppressions {
+            self.suppressions.extend((!self.suppressions.contains(&suppression)).then_some(suppression));
         }
         Self {
             until_ms: self.until_ms.min(other.until_ms),
@@ -177,8 +179,8 @@ impl FindingsDocument {
 
     /// Stores the counts of the tenant's services. `with_memory` has the hashed names of the services whose profiles can show leaks. The
     /// results of earlier leak checks are dropped for all other services.
-    pub(crate) fn set_census(&mut self, census: ServiceCounts, with_memory: &BTreeSet<String>) {
-        self.census = Some(census);
+    pub(crate) fn set_service_counts(&mut self, service_counts: ServiceCounts, with_memory: &BTreeSet<String>) {
+        self.service_counts = Some(service_counts);
         self.leak_coverage.retain(|key, _| with_memory.contains(key));
     }
 
@@ -216,7 +218,7 @@ impl FindingsDocument {
     /// Lists the timestamp of each finding and release from which its retention period is counted.
     pub(crate) fn list_times(&self) -> impl Iterator<Item = i64> {
         let releases = self.releases.iter().map(|stored| stored.release.since_ms);
-        let has_names = |check: &&IncidentCheck| !check.notes.is_empty() || !check.excuses.is_empty();
+        let has_names = |check: &&IncidentCheck| !check.notes.is_empty() || !check.suppressions.is_empty();
         let notes = self.incident_check.iter().filter(has_names).map(|check| check.until_ms);
         let firings = self.firings.iter().map(|firing| firing.received_ms);
         self.findings.iter().map(StoredFinding::age_ms).chain(releases).chain(notes).chain(firings)

@@ -10,18 +10,19 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct Fault {
     /// The figures. An incident has no id yet. `resolved_ms` is set if the profiles also show the recovery.
     pub(crate) finding: Finding,
-    pub(crate) clues: Clues,
+    pub(crate) detector_state: DetectorState,
 }
 
-/// What is stored beside the figures, for later checks and for marks.
+/// What the detector stores beside the figures, for later checks and for badges.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Clues {
+pub(crate) struct DetectorState {
     /// How a regression began.
     pub(crate) onset: RegressionOnset,
-    /// The kind of an incident's mark, such as `silence`.
+    /// The kind of an incident's badge, such as `silence`.
     #[serde(skip_serializing_if = "String::is_empty")]
-    pub(crate) mark: String,
+    #[serde(rename = "mark")]
+    pub(crate) badge: String,
     /// The place of an incident among those that the detector last reported in its service.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) rank: Option<usize>,

@@ -11,7 +11,7 @@ pub(crate) const FOLLOW_UP_MS: i64 = 15 * MINUTE_MS;
 /// One alert of a team, from when it began to fire.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Firing {
+pub(crate) struct FiringAlert {
     pub(crate) name: String,
     pub(crate) service: String,
     /// Empty if the alert has none.
@@ -24,10 +24,11 @@ pub(crate) struct Firing {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) finding: Option<String>,
     /// For each chat that has got an answer, whether that had the finding.
-    pub(crate) told: BTreeMap<String, bool>,
+    #[serde(rename = "told")]
+    pub(crate) notification_log: BTreeMap<String, bool>,
 }
 
-impl Firing {
+impl FiringAlert {
     pub(crate) fn is_followed(&self, now_ms: i64) -> bool {
         now_ms < self.received_ms + FOLLOW_UP_MS
     }

@@ -10,11 +10,11 @@ use flamelake_detection::finding::{
 use flamelake_model::{DAY_MS, MINUTE_MS};
 use serde::{Deserialize, Serialize};
 
-use super::fault::{Clues, Fault};
+use super::fault::{DetectorState, Fault};
 
 /// An incident that returns within this time has only flapped, so receivers hear of its end that much later.
 pub(crate) const FLAPPING_MS: i64 = 10 * MINUTE_MS;
-/// A trouble is news again at this multiple of its known size. The traffic of a day often doubles a cost.
+/// Receivers are notified again when a trouble is at this multiple of its known size. The traffic of a day often doubles a cost.
 const MUCH_WORSE: f64 = 3.0;
 const EVENTS_MAX: usize = 50;
 const EARLIER_PERIODS_MAX: usize = 20;
@@ -28,7 +28,7 @@ pub(crate) struct StoredFinding {
     /// The finding, without prices. Those are added when it is read, so that they follow the current settings.
     pub(crate) finding: Finding,
     #[serde(flatten)]
-    pub(crate) clues: Clues,
+    pub(crate) detector_state: DetectorState,
     /// For an incident, the id of the regression, leak or outlier that accounts for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) explained_by: Option<String>,
@@ -38,26 +38,27 @@ pub(crate) struct StoredFinding {
     /// When receivers are to hear of the end.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) ends_ms: Option<i64>,
-    /// What each receiver was last told, by its name.
+    /// The last notification to each receiver, by its name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) told: BTreeMap<String, Told>,
+    #[serde(rename = "told")]
+    pub(super) notification_log: BTreeMap<String, NotificationLogEntry>,
     /// The labels of its alert, other than those that every alert has. Alertmanager knows an alert by its labels, so they must stay.
     pub(crate) alerted: Option<BTreeMap<String, String>>,
 }
 
-/// What a receiver knows of a finding.
+/// The state of a finding that a receiver was last notified of.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Told {
+pub(crate) struct NotificationLogEntry {
     pub(crate) is_open: bool,
     pub(crate) worsenings: u32,
     pub(crate) at_ms: i64,
 }
 
 impl StoredFinding {
-    pub(super) fn open(Fault { mut finding, clues }: Fault, now_ms: i64) -> Self {
+    pub(super) fn open(Fault { mut finding, detector_state }: Fault, now_ms: i64) -> Self {
         let resolved_ms = finding.resolved_ms.take();
-        let mut new = Self { known_amount: finding.amount, finding, clues, ..Self::default() };
+        let mut new = Self { known_amount: finding.amount, finding, detector_state, ..Self::default() };
         new.record_with_figures(FindingEventKind::Opened, now_ms);
         if let Some(at_ms) = resolved_ms {
             new.resolve(at_ms, Ending::Recovered, now_ms);
@@ -91,7 +92,7 @@ impl StoredFinding {
     }
 
     /// Replaces all that a check measures, and keeps all that has happened.
-    fn take_figures(&mut self, Fault { finding: mut new, mut clues }: Fault, begins_anew: bool) {
+    fn take_figures(&mut self, Fault { finding: mut new, mut detector_state }: Fault, begins_anew: bool) {
         let mut old = std::mem::take(&mut self.finding);
         // The onset moves to the return, and the history must still show the time before it.
         if let Some(resolved_ms) = old.resolved_ms.filter(|_| begins_anew && old.since_ms < new.since_ms) {
@@ -104,7 +105,9 @@ impl StoredFinding {
             new.is_onset_known = old.is_onset_known;
             new.version = old.version;
         }
-        if let (Some(test), Some(earlier), false) = (&mut clues.recovery, &self.clues.recovery, begins_anew) {
+        if let (Some(test), Some(earlier), false) =
+            (&mut detector_state.recovery, &self.detector_state.recovery, begins_anew)
+        {
             test.keep_stricter_goal(earlier);
         }
         // Harm near its threshold would otherwise page again and again.
@@ -121,7 +124,7 @@ impl StoredFinding {
         }
         let Finding { id, state, resolved_ms, ending, earlier_periods, dismissal, events, .. } = old;
         self.finding = Finding { id, state, resolved_ms, ending, earlier_periods, dismissal, events, ..new };
-        self.clues = clues;
+        self.detector_state = detector_state;
     }
 
     fn reopen(&mut self, begins_anew: bool, now_ms: i64) {
@@ -129,7 +132,7 @@ impl StoredFinding {
         self.finding.ending = None;
         self.ends_ms = None;
         if begins_anew {
-            self.told.remove(EVERY_RECEIVER);
+            self.notification_log.remove(EVERY_RECEIVER);
             self.alerted = None;
         }
         // A dismissal covers a return only up to the size that was dismissed.
@@ -156,8 +159,8 @@ impl StoredFinding {
     pub(super) fn confirm(&mut self, at_ms: i64) {
         if self.finding.resolved_ms.is_none() && at_ms > self.finding.seen_ms {
             self.finding.seen_ms = at_ms;
-            // The mark of a service is an incident that the detector still reports, if there is one.
-            self.clues.rank = None;
+            // The badge of a service is an incident that the detector still reports, if there is one.
+            self.detector_state.rank = None;
         }
     }
 
@@ -208,16 +211,17 @@ impl StoredFinding {
     }
 
     /// Records what a receiver has accepted. `change` has the figures of its message, which a check may have renewed since.
-    pub(crate) fn note_told(&mut self, receiver: &str, told: Told, change: &str) {
-        let is_known = |known: Told| known.is_open == told.is_open && known.worsenings == told.worsenings;
-        if self.find_told(receiver).is_some_and(is_known) {
+    pub(crate) fn log_notification(&mut self, receiver: &str, logged: NotificationLogEntry, change: &str) {
+        let is_known =
+            |known: NotificationLogEntry| known.is_open == logged.is_open && known.worsenings == logged.worsenings;
+        if self.find_log_entry(receiver).is_some_and(is_known) {
             return;
         }
-        self.told.insert(receiver.to_owned(), told);
-        let kind = if told.is_open { FindingEventKind::Sent } else { FindingEventKind::EndSent };
-        let event = self.record(kind, told.at_ms);
+        self.notification_log.insert(receiver.to_owned(), logged);
+        let kind = if logged.is_open { FindingEventKind::Sent } else { FindingEventKind::EndSent };
+        let event = self.record(kind, logged.at_ms);
         event.detail = receiver.to_owned();
-        event.change = if told.is_open { change.to_owned() } else { String::new() };
+        event.change = if logged.is_open { change.to_owned() } else { String::new() };
     }
 
     /// Records the figures with which a chat got the answer to the team's alert of this `name`.
@@ -251,8 +255,8 @@ impl StoredFinding {
         self.finding.dismissal.as_ref().filter(|dismissal| dismissal.service.is_none())
     }
 
-    pub(crate) fn find_told(&self, receiver: &str) -> Option<Told> {
-        self.told.get(receiver).or_else(|| self.told.get(EVERY_RECEIVER)).copied()
+    pub(crate) fn find_log_entry(&self, receiver: &str) -> Option<NotificationLogEntry> {
+        self.notification_log.get(receiver).or_else(|| self.notification_log.get(EVERY_RECEIVER)).copied()
     }
 
     /// Whether the trouble is over, and has not just paused.
@@ -269,6 +273,6 @@ impl StoredFinding {
     }
 
     pub(crate) fn to_fault(&self) -> Fault {
-        Fault { finding: self.finding.clone(), clues: self.clues.clone() }
+        Fault { finding: self.finding.clone(), detector_state: self.detector_state.clone() }
     }
 }

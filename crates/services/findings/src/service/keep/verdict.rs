@@ -4,7 +4,7 @@ use flamelake_detection::finding::{Ending, Finding};
 use flamelake_detection::watch::LeakDetectionSensitivity;
 
 use super::document::StoredRelease;
-use super::fault::{Clues, Fault};
+use super::fault::{DetectorState, Fault};
 
 /// One result of checking a service. A check that could not look gives no verdict.
 #[derive(Clone, Debug)]
@@ -27,7 +27,7 @@ pub(crate) enum Verdict {
 
 impl Verdict {
     pub(crate) fn fault(finding: Finding) -> Self {
-        Self::Fault(Box::new(Fault { finding, clues: Clues::default() }))
+        Self::Fault(Box::new(Fault { finding, detector_state: DetectorState::default() }))
     }
 
     pub(crate) fn recovered(finding: &Finding, at_ms: i64) -> Self {

@@ -11,12 +11,12 @@ use flamelake_wire::moment::format_rfc_3339;
 use serde_json::{Value, json};
 use tracing::warn;
 
-use super::news::{Audience, EXPIRY_MS, News, repeat_end_for_ms};
+use super::notification::{EXPIRY_MS, PendingNotification, ReceiverView, repeat_end_for_ms};
 use super::post::Failure;
 use super::receipt::{Delivery, HARM_LABEL, Receipt};
 use super::receiver::{Address, Receiver};
+use super::round::{Pause, SendRound, run_in_batches};
 use super::row::Row;
-use super::turn::{Pause, Turn, run_in_batches};
 use crate::service::FindingsService;
 
 pub(crate) const ALERT_NAME: &str = "FlamelakeFinding";
@@ -63,7 +63,7 @@ impl AlertSender {
         service: &FindingsService,
         address: &Address,
         mut tenants: BTreeSet<TenantId>,
-    ) -> Turn {
+    ) -> SendRound {
         if self.until_repeat.is_over(&service.deps.clock) {
             self.until_repeat = Pause::begin(service.outbox.pace, &service.deps.clock);
             tenants.extend(self.tenants.keys().cloned());
@@ -98,7 +98,7 @@ impl AlertSender {
         if !is_failing {
             self.tenants.retain(|tenant, _| !tenants.contains(tenant) || (service.deps.owns)(tenant));
         }
-        Turn { outcome, ..Turn::default() }
+        SendRound { outcome, ..SendRound::default() }
     }
 
     /// Replaces the tenant's alerts. Those that are no longer among them end now.
@@ -149,21 +149,21 @@ impl TenantAlerts {
         let Some((receiver, document)) = Box::pin(service.load_for(tenant, address)).await? else { return Ok(None) };
         let now_ms = service.now_ms();
         let limits = &service.deps.limits.for_tenant(tenant);
-        let audience = Audience { receiver: &receiver, limits, document: &document, now_ms };
+        let view = ReceiverView { receiver: &receiver, limits, document: &document, now_ms };
         let mut alerts = BTreeMap::new();
         let mut deliveries = Vec::new();
-        for (news, stored) in audience.list_news() {
+        for (notification, stored) in view.list_pending() {
             let finding = &stored.finding;
             let own_labels = stored.alerted.clone().unwrap_or_else(|| choose_own_labels(finding));
-            let told = news.to_told(stored, now_ms);
-            let known = stored.find_told(&receiver.name).filter(|known| known.is_open == told.is_open);
-            let ends_ms = (news == News::End).then(|| known.unwrap_or(told).at_ms);
+            let logged = notification.to_log_entry(stored, now_ms);
+            let known = stored.find_log_entry(&receiver.name).filter(|known| known.is_open == logged.is_open);
+            let ends_ms = (notification == PendingNotification::End).then(|| known.unwrap_or(logged).at_ms);
             let alert = Alert { row: service.write_row(tenant, stored), starts_ms: finding.found_ms, ends_ms };
             alerts.insert(list_labels(tenant, finding, &own_labels), alert);
             if known.is_none() || stored.alerted.is_none() {
                 deliveries.push(Delivery::Finding {
                     id: finding.id.clone(),
-                    told,
+                    logged,
                     change: finding.describe_change(),
                     labels: Some(own_labels),
                 });

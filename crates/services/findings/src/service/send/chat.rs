@@ -1,5 +1,5 @@
-//! Sends a chat one message with the news of all its tenants. A chat shows every repeat, so the sender claims, posts, and then stores
-//! what was told (docs/design/life.md#sending).
+//! Sends a chat one message with the pending notifications of all its tenants. A chat shows every repeat, so the sender claims, posts,
+//! and then stores the notification log (docs/design/life.md#sending).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,11 +8,11 @@ use flamelake_model::{MINUTE_MS, StatusError, TenantId};
 use tracing::warn;
 
 use super::message::{Entry, Message};
-use super::news::Audience;
+use super::notification::ReceiverView;
 use super::post::Failure;
 use super::receipt::Receipt;
 use super::receiver::{Address, Receiver};
-use super::turn::{Turn, run_in_batches};
+use super::round::{SendRound, run_in_batches};
 use crate::service::FindingsService;
 use crate::service::keep::document::FindingsDocument;
 
@@ -24,7 +24,7 @@ const LENGTH_MAX: usize = 16_000;
 const LENGTH_MIN: usize = 2_000;
 /// The pause before a shorter message is tried. Slack allows one request a second.
 const SHORTER_AFTER: Duration = Duration::from_secs(1);
-/// The pause after a turn in which the bucket failed, or another querier had the claim.
+/// The pause after a round in which the bucket failed, or another querier had the claim.
 const BLOCKED_PAUSE: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
@@ -54,37 +54,37 @@ impl ChatSender {
         service: &FindingsService,
         address: &Address,
         mut tenants: BTreeSet<TenantId>,
-    ) -> Turn {
-        let mut turn = Turn::default();
-        self.store_receipts(service, &mut turn).await;
-        tenants.retain(|tenant| !turn.unfinished.contains(tenant));
+    ) -> SendRound {
+        let mut round = SendRound::default();
+        self.store_receipts(service, &mut round).await;
+        tenants.retain(|tenant| !round.unfinished.contains(tenant));
 
         // Only the tenants that fit into the message are claimed, because a claim costs two writes.
-        let (mut receivers, news) = read_news(service, address, &tenants, &mut turn).await;
-        let draft = Message::compose(news, self.length_max);
-        turn.unfinished.extend(draft.rest.iter().map(|entry| entry.tenant.clone()));
+        let (mut receivers, pending) = read_pending(service, address, &tenants, &mut round).await;
+        let draft = Message::compose(pending, self.length_max);
+        round.unfinished.extend(draft.rest.iter().map(|entry| entry.tenant.clone()));
         receivers.retain(|tenant, _| draft.entries.iter().any(|entry| entry.tenant == *tenant));
         let waiting_elsewhere = draft.rest.iter().filter(|entry| !receivers.contains_key(&entry.tenant)).count();
-        let message = Message::compose(claim_news(service, &mut receivers, &mut turn).await, self.length_max);
-        turn.unfinished.extend(message.rest.iter().map(|entry| entry.tenant.clone()));
+        let message = Message::compose(claim_pending(service, &mut receivers, &mut round).await, self.length_max);
+        round.unfinished.extend(message.rest.iter().map(|entry| entry.tenant.clone()));
         if message.entries.is_empty() {
-            turn.pause =
-                if turn.unfinished.is_empty() { Duration::ZERO } else { BLOCKED_PAUSE.min(service.outbox.pace) };
-            return turn;
+            round.pause =
+                if round.unfinished.is_empty() { Duration::ZERO } else { BLOCKED_PAUSE.min(service.outbox.pace) };
+            return round;
         }
 
         let text = message.write(waiting_elsewhere);
         let outcome = service.post_findings(address, &Message::to_body(&text), message.entries.len()).await;
-        turn.pause = if self.learn_limit(&text, &outcome) { SHORTER_AFTER } else { service.outbox.pace };
+        round.pause = if self.learn_limit(&text, &outcome) { SHORTER_AFTER } else { service.outbox.pace };
         for (tenant, receiver) in receivers {
             let own = message.entries.iter().filter(|entry| entry.tenant == tenant).map(|entry| entry.delivery.clone());
             let outcome = outcome.as_ref().map(|()| own.collect()).map_err(|failure| failure.reason.clone());
             // The finding may have ended during the request, when the check could not know that the chat needs its end.
-            turn.unfinished.insert(tenant.clone());
+            round.unfinished.insert(tenant.clone());
             self.receipts.push(Receipt { tenant, receiver, outcome });
         }
-        self.store_receipts(service, &mut turn).await;
-        Turn { outcome: Some(outcome), ..turn }
+        self.store_receipts(service, &mut round).await;
+        SendRound { outcome: Some(outcome), ..round }
     }
 
     /// Halves the length if the chat may have refused `text` for it. Returns whether it did. Chats have no common way to state their limit.
@@ -97,51 +97,51 @@ impl ChatSender {
         is_too_long
     }
 
-    async fn store_receipts(&mut self, service: &FindingsService, turn: &mut Turn) {
+    async fn store_receipts(&mut self, service: &FindingsService, round: &mut SendRound) {
         let writes = Vec::from_iter(self.receipts.iter().map(|receipt| receipt.store(service)));
         let mut are_stored = run_in_batches(writes).await.into_iter();
         self.receipts.retain(|_| are_stored.next() != Some(true));
-        turn.unfinished.extend(self.receipts.iter().map(|receipt| receipt.tenant.clone()));
+        round.unfinished.extend(self.receipts.iter().map(|receipt| receipt.tenant.clone()));
     }
 }
 
-async fn read_news(
+async fn read_pending(
     service: &FindingsService,
     address: &Address,
     tenants: &BTreeSet<TenantId>,
-    turn: &mut Turn,
+    round: &mut SendRound,
 ) -> (BTreeMap<TenantId, Receiver>, Vec<Entry>) {
     let reads = Vec::from_iter(tenants.iter().map(|tenant| TenantChat { service, tenant }.read(address)));
     let mut receivers = BTreeMap::new();
-    let mut news = Vec::new();
+    let mut pending = Vec::new();
     for (tenant, read) in tenants.iter().zip(run_in_batches(reads).await) {
         match read {
             Ok(Some((receiver, entries))) => {
                 receivers.insert(tenant.clone(), receiver);
-                news.extend(entries);
+                pending.extend(entries);
             }
             Ok(None) => {}
             Err(error) => {
                 warn!(%tenant, %error, "cannot read the findings that are to be sent; will retry");
-                turn.unfinished.insert(tenant.clone());
+                round.unfinished.insert(tenant.clone());
             }
         }
     }
-    (receivers, news)
+    (receivers, pending)
 }
 
-/// Returns the news of the `receivers` that could be claimed, and removes the others.
-async fn claim_news(
+/// Returns the pending notifications of the `receivers` that could be claimed, and removes the others.
+async fn claim_pending(
     service: &FindingsService,
     receivers: &mut BTreeMap<TenantId, Receiver>,
-    turn: &mut Turn,
+    round: &mut SendRound,
 ) -> Vec<Entry> {
     let claims =
         Vec::from_iter(receivers.iter().map(|(tenant, receiver)| TenantChat { service, tenant }.claim(receiver)));
-    let news = run_in_batches(claims).await.concat();
-    let unclaimed = receivers.extract_if(.., |tenant, _| news.iter().all(|entry| entry.tenant != *tenant));
-    turn.unfinished.extend(unclaimed.map(|(tenant, _)| tenant));
-    news
+    let pending = run_in_batches(claims).await.concat();
+    let unclaimed = receivers.extract_if(.., |tenant, _| pending.iter().all(|entry| entry.tenant != *tenant));
+    round.unfinished.extend(unclaimed.map(|(tenant, _)| tenant));
+    pending
 }
 
 impl TenantChat<'_> {
@@ -153,7 +153,7 @@ impl TenantChat<'_> {
         Ok(Some((receiver, entries)))
     }
 
-    /// Returns the news that this process alone may now post.
+    /// Returns the notifications that this process alone may now post.
     async fn claim(self, receiver: &Receiver) -> Vec<Entry> {
         let Self { service, tenant } = self;
         let claim = |document: &mut FindingsDocument| {
@@ -178,10 +178,11 @@ impl TenantChat<'_> {
     fn list_entries(self, receiver: &Receiver, document: &FindingsDocument) -> Vec<Entry> {
         let Self { service, tenant } = self;
         let now_ms = service.now_ms();
-        let audience = Audience { receiver, limits: &service.deps.limits.for_tenant(tenant), document, now_ms };
-        let to_entry = |(news, stored)| Entry::new(tenant, news, stored, service.write_row(tenant, stored), now_ms);
+        let view = ReceiverView { receiver, limits: &service.deps.limits.for_tenant(tenant), document, now_ms };
+        let to_entry =
+            |(pending, stored)| Entry::new(tenant, pending, stored, service.write_row(tenant, stored), now_ms);
         let to_answer =
             |firing| Entry::from_answer(tenant, firing, document, &service.write_answer(tenant, firing, document));
-        audience.list_news().map(to_entry).chain(audience.list_unanswered().map(to_answer)).collect()
+        view.list_pending().map(to_entry).chain(view.list_unanswered().map(to_answer)).collect()
     }
 }

@@ -92,7 +92,7 @@ impl FindingsService {
             ..Finding::default()
         };
         let mut findings = FindingKind::ALL.into_iter().map(to_finding);
-        let finding = findings.find(|it| receiver.wishes.includes(it, &limits)).unwrap_or_default();
+        let finding = findings.find(|it| receiver.filter.includes(it, &limits)).unwrap_or_default();
         let row = Row { line, details: None, link: self.outbox.link.clone() };
         let alert = Alert { row, starts_ms: now_ms, ends_ms: Some(now_ms + TEST_ALERT_MS) };
         json!([alert.to_json(&list_labels(tenant, &finding, &choose_own_labels(&finding)), now_ms)])

@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use flamelake_model::TenantId;
 use serde_json::{Value, json};
 
-use super::news::News;
+use super::notification::PendingNotification;
 use super::receipt::Delivery;
 use super::row::Row;
 use crate::service::keep::document::FindingsDocument;
-use crate::service::keep::firing::Firing;
+use crate::service::keep::firing::FiringAlert;
 use crate::service::keep::life::StoredFinding;
 
 /// The room that a message keeps for its last line, which counts what follows.
@@ -19,12 +19,12 @@ const FOOTER_LENGTH: usize = 60;
 /// A longer link is left out, so that one finding fits into the shortest message.
 const LINK_LENGTH_MAX: usize = 600;
 
-/// The news of one finding, or the answer to one alert.
+/// The notification about one finding, or the answer to one alert.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) tenant: TenantId,
     pub(super) delivery: Delivery,
-    news: News,
+    notification: PendingNotification,
     has_harm: bool,
     is_incident: bool,
     /// Both begin with a line break.
@@ -40,24 +40,30 @@ pub(super) struct Message {
 }
 
 impl Entry {
-    pub(super) fn new(tenant: &TenantId, news: News, stored: &StoredFinding, row: Row, now_ms: i64) -> Self {
-        let start = match (news, stored.finding.ending) {
-            (News::Open, _) => "•".to_owned(),
-            (News::Worse, _) => "• Much worse:".to_owned(),
-            (News::End, Some(ending)) => format!("✓ Resolved, {}:", ending.describe()),
-            (News::End, None) => "✓ Resolved:".to_owned(),
+    pub(super) fn new(
+        tenant: &TenantId,
+        notification: PendingNotification,
+        stored: &StoredFinding,
+        row: Row,
+        now_ms: i64,
+    ) -> Self {
+        let start = match (notification, stored.finding.ending) {
+            (PendingNotification::Open, _) => "•".to_owned(),
+            (PendingNotification::Worse, _) => "• Much worse:".to_owned(),
+            (PendingNotification::End, Some(ending)) => format!("✓ Resolved, {}:", ending.describe()),
+            (PendingNotification::End, None) => "✓ Resolved:".to_owned(),
         };
         let line = write_line(&start, &row);
-        let details = row.details.filter(|_| news != News::End);
+        let details = row.details.filter(|_| notification != PendingNotification::End);
         Self {
             tenant: tenant.clone(),
             delivery: Delivery::Finding {
                 id: stored.finding.id.clone(),
-                told: news.to_told(stored, now_ms),
+                logged: notification.to_log_entry(stored, now_ms),
                 change: stored.finding.describe_change(),
                 labels: None,
             },
-            news,
+            notification,
             has_harm: stored.finding.harm.is_some(),
             is_incident: stored.finding.kind.is_incident(),
             line,
@@ -66,13 +72,13 @@ impl Entry {
     }
 
     /// The team's own alert shows that there is harm, so its answer is as urgent.
-    pub(super) fn from_answer(tenant: &TenantId, firing: &Firing, document: &FindingsDocument, row: &Row) -> Self {
+    pub(super) fn from_answer(tenant: &TenantId, firing: &FiringAlert, document: &FindingsDocument, row: &Row) -> Self {
         // A finding that has been erased meanwhile has no figures.
         let describe = |id: &String| document.find(id).map(|it| it.finding.describe_change()).unwrap_or_default();
         Self {
             tenant: tenant.clone(),
             delivery: Delivery::Answer { id: firing.to_id(), cause: firing.finding.as_ref().map(describe) },
-            news: News::Open,
+            notification: PendingNotification::Open,
             has_harm: true,
             is_incident: true,
             line: write_line("•", row),
@@ -122,7 +128,7 @@ fn sort_by_urgency(entries: Vec<Entry>) -> Vec<Entry> {
     let mut counts = BTreeMap::<_, usize>::new();
     let mut ranked = Vec::new();
     for entry in entries {
-        let group = (entry.news == News::End, !entry.has_harm, !entry.is_incident);
+        let group = (entry.notification == PendingNotification::End, !entry.has_harm, !entry.is_incident);
         let count = counts.entry((group, entry.tenant.clone())).or_default();
         *count += 1;
         ranked.push(((group, *count), entry));
@@ -148,12 +154,12 @@ fn count_fitting(entries: &[Entry], length_max: usize) -> usize {
 
 /// Returns the line above a tenant's `first` entry.
 fn write_heading(first: &Entry) -> String {
-    let is_update = first.news == News::End || matches!(first.delivery, Delivery::Answer { .. });
-    let (news, preposition) = if is_update { ("has an update", "for") } else { ("found something", "in") };
+    let is_update = first.notification == PendingNotification::End || matches!(first.delivery, Delivery::Answer { .. });
+    let (headline, preposition) = if is_update { ("has an update", "for") } else { ("found something", "in") };
     // Users of a server without multi-tenancy do not know this tenant.
     match first.tenant == TenantId::anonymous() {
-        true => format!("Flamelake {news}:"),
-        false => format!("Flamelake {news} {preposition} tenant {}:", first.tenant),
+        true => format!("Flamelake {headline}:"),
+        false => format!("Flamelake {headline} {preposition} tenant {}:", first.tenant),
     }
 }
 

@@ -18,10 +18,10 @@ use tracing::{info, warn};
 
 use super::alertmanager::AlertSender;
 use super::chat::ChatSender;
-use super::news::Audience;
+use super::notification::ReceiverView;
 use super::post::Failure;
 use super::receiver::{Address, Format, Receiver, Receivers};
-use super::turn::Pause;
+use super::round::Pause;
 use crate::service::keep::document::FindingsDocument;
 use crate::service::{CLOCK_POLL, FindingsService};
 
@@ -31,12 +31,12 @@ const STOP_WITHIN: Duration = Duration::from_secs(3);
 #[derive(Debug, Default)]
 pub(super) struct Queues {
     by_address: Mutex<BTreeMap<Address, Queue>>,
-    has_news: Notify,
+    has_pending: Notify,
 }
 
 #[derive(Debug)]
 struct Queue {
-    /// The tenants that may have news.
+    /// The tenants that may have pending notifications.
     waiting: BTreeSet<TenantId>,
     /// `None` while it sends.
     sender: Option<Sender>,
@@ -76,8 +76,8 @@ impl Queue {
 }
 
 impl FindingsService {
-    /// Queues the tenant for each receiver for which its `document` has news. This never waits for a receiver.
-    pub(crate) async fn queue_news(&self, tenant: &TenantId, document: &FindingsDocument) {
+    /// Queues the tenant for each receiver for which its `document` has pending notifications. This never waits for a receiver.
+    pub(crate) async fn queue_notifications(&self, tenant: &TenantId, document: &FindingsDocument) {
         if document.has_nothing_to_tell() {
             return;
         }
@@ -87,13 +87,13 @@ impl FindingsService {
             warn!(%tenant, mistake, "cannot send findings: correct the tenant's settings");
         }
         let limits = &self.deps.limits.for_tenant(tenant);
-        let Queues { by_address, has_news } = &self.outbox.queues;
+        let Queues { by_address, has_pending } = &self.outbox.queues;
         for receiver in &valid {
-            let audience = Audience { receiver, limits, document, now_ms: self.now_ms() };
-            if audience.has_news() {
+            let view = ReceiverView { receiver, limits, document, now_ms: self.now_ms() };
+            if view.has_pending() {
                 let new = || Queue::new(receiver.address.format);
                 by_address.lock().entry(receiver.address.clone()).or_insert_with(new).waiting.insert(tenant.clone());
-                has_news.notify_one();
+                has_pending.notify_one();
             }
         }
     }
@@ -102,61 +102,61 @@ impl FindingsService {
     #[boxed]
     pub async fn run_senders(self, stop: CancellationToken) {
         let clock = &self.deps.clock;
-        let mut turns = FuturesUnordered::new();
+        let mut rounds = FuturesUnordered::new();
         while !stop.is_cancelled() {
-            turns.extend(self.begin_turns());
+            rounds.extend(self.begin_rounds());
             let has_queues = !self.outbox.queues.by_address.lock().is_empty();
             tokio::select! {
                 () = stop.cancelled() => {}
-                Some(()) = turns.next() => {}
-                () = self.outbox.queues.has_news.notified() => {}
+                Some(()) = rounds.next() => {}
+                () = self.outbox.queues.has_pending.notified() => {}
                 () = clock.sleep(CLOCK_POLL), if has_queues => {}
             }
         }
         tokio::select! {
-            () = turns.collect::<()>() => {}
+            () = rounds.collect::<()>() => {}
             () = clock.sleep(STOP_WITHIN) => {}
         }
     }
 
-    /// Returns a turn for each queue that is due.
-    pub(crate) fn begin_turns(&self) -> Vec<BoxFuture<'_, ()>> {
+    /// Returns a round for each queue that is due.
+    pub(crate) fn begin_rounds(&self) -> Vec<BoxFuture<'_, ()>> {
         let clock = &self.deps.clock;
         let mut queues = self.outbox.queues.by_address.lock();
         queues.retain(|_, queue| !queue.is_done(clock));
         self.metrics.receivers_failing.set(queues.values().filter(|queue| queue.failure.is_some()).count() as i64);
-        let mut turns = Vec::<BoxFuture<'_, ()>>::new();
+        let mut rounds = Vec::<BoxFuture<'_, ()>>::new();
         for (address, queue) in queues.iter_mut().filter(|(_, queue)| queue.is_due(clock)) {
             if let Some(sender) = queue.sender.take() {
-                turns.push(Box::pin(self.send(address.clone(), sender, std::mem::take(&mut queue.waiting))));
+                rounds.push(Box::pin(self.send(address.clone(), sender, std::mem::take(&mut queue.waiting))));
             }
         }
-        turns
+        rounds
     }
 
     async fn send(&self, address: Address, mut sender: Sender, tenants: BTreeSet<TenantId>) {
         let first = tenants.first().map(TenantId::to_string);
-        let mut turn = match &mut sender {
+        let mut round = match &mut sender {
             Sender::Chat(chat) => Box::pin(chat.send(self, &address, tenants)).await,
             Sender::Alerts(alerts) => Box::pin(alerts.send(self, &address, tenants)).await,
         };
         let mut queues = self.outbox.queues.by_address.lock();
         let Some(queue) = queues.get_mut(&address) else { return };
         let host = address.url.host_str();
-        match turn.outcome {
+        match round.outcome {
             Some(Err(Failure { reason, retry_after, .. })) => {
                 if queue.failure.as_ref() != Some(&reason) {
                     warn!(tenant = first, host, reason, "cannot deliver findings to a receiver; will retry");
                 }
                 queue.failure = Some(reason);
-                turn.pause = turn.pause.max(retry_after);
+                round.pause = round.pause.max(retry_after);
             }
             Some(Ok(())) if queue.failure.take().is_some() => info!(host, "a receiver accepts findings again"),
             _ => {}
         }
         queue.sender = Some(sender);
-        queue.waiting.append(&mut turn.unfinished);
-        queue.pause = Pause::begin(turn.pause, &self.deps.clock);
+        queue.waiting.append(&mut round.unfinished);
+        queue.pause = Pause::begin(round.pause, &self.deps.clock);
     }
 
     /// Reads the tenant's receiver at `address`, and its newest findings. Returns `None` if it no longer has that receiver.

@@ -8,12 +8,12 @@ use tracing::warn;
 use super::receiver::Receiver;
 use crate::service::FindingsService;
 use crate::service::keep::document::FindingsDocument;
-use crate::service::keep::life::Told;
+use crate::service::keep::life::NotificationLogEntry;
 
 /// The label of an alert whose finding has harm.
 pub(super) const HARM_LABEL: &str = "harm";
 
-/// The result of posting one tenant's news.
+/// The result of posting one tenant's notifications.
 #[derive(Clone, Debug)]
 pub(super) struct Receipt {
     pub(super) tenant: TenantId,
@@ -25,8 +25,8 @@ pub(super) struct Receipt {
 /// One line of a message, or one alert.
 #[derive(Clone, Debug)]
 pub(super) enum Delivery {
-    /// The news of a finding, with the figures that were sent and the labels of its alert.
-    Finding { id: String, told: Told, change: String, labels: Option<BTreeMap<String, String>> },
+    /// The notification about a finding, with the figures that were sent and the labels of its alert.
+    Finding { id: String, logged: NotificationLogEntry, change: String, labels: Option<BTreeMap<String, String>> },
     /// The answer to the firing of one of the team's own alerts, with the figures of its cause if it has one.
     Answer { id: String, cause: Option<String> },
 }
@@ -62,9 +62,9 @@ impl Receipt {
 impl Delivery {
     fn note_in(&self, document: &mut FindingsDocument, receiver: &str) {
         match self {
-            Self::Finding { id, told, change, labels } => {
+            Self::Finding { id, logged, change, labels } => {
                 let Some(stored) = document.find_mut(id) else { return };
-                stored.note_told(receiver, *told, change);
+                stored.log_notification(receiver, *logged, change);
                 // The finding may have gained harm during the request.
                 let is_current =
                     |it: &BTreeMap<String, String>| it.contains_key(HARM_LABEL) == stored.finding.harm.is_some();
@@ -73,7 +73,7 @@ impl Delivery {
             }
             Self::Answer { id, cause } => {
                 let Some(firing) = document.firings.iter_mut().find(|firing| firing.to_id() == *id) else { return };
-                firing.told.insert(receiver.to_owned(), cause.is_some());
+                firing.notification_log.insert(receiver.to_owned(), cause.is_some());
                 let (name, finding) = (firing.name.clone(), firing.finding.clone().unwrap_or_default());
                 if let (Some(stored), Some(change)) = (document.find_mut(&finding), cause) {
                     stored.note_answer(&name, change);

@@ -8,7 +8,7 @@ use flamelake_model::TenantId;
 use flamelake_rpc::large_answers::run_blocking;
 use reqwest::Url;
 
-use super::wishes::Wishes;
+use super::filter::ReceiverFilter;
 use crate::config::parse_url;
 use crate::error::FindingsConfigError;
 use crate::service::FindingsService;
@@ -20,11 +20,11 @@ const WEBHOOK: &str = "webhook";
 /// One chat, or one replica of an Alertmanager.
 #[derive(Clone, Debug)]
 pub(super) struct Receiver {
-    /// The name under which findings record what was told. The replicas of an Alertmanager share it.
+    /// The name under which findings log their notifications. The replicas of an Alertmanager share it.
     pub(super) name: String,
     /// The name for people. It has the number of the URL, if there are several.
     pub(super) title: String,
-    pub(super) wishes: Wishes,
+    pub(super) filter: ReceiverFilter,
     pub(super) address: Address,
 }
 
@@ -104,7 +104,7 @@ impl Receivers {
         for new in parsed.unwrap_or_default() {
             // An address that is listed twice gets each finding once.
             match self.valid.iter_mut().find(|known| known.address == new.address) {
-                Some(known) => known.wishes.add(new.wishes),
+                Some(known) => known.filter.add(new.filter),
                 None => self.valid.push(new),
             }
         }
@@ -133,12 +133,12 @@ impl Receiver {
         for url in urls.iter_mut().filter(|url| format == Some(Format::Alertmanager) && !ends_with(url, "/alerts")) {
             url.set_path(&format!("{}{ALERTS_PATH}", url.path().trim_end_matches('/')));
         }
-        let wishes = Wishes::parse(&kinds)?;
+        let filter = ReceiverFilter::parse(&kinds)?;
         let tenant = config.tenant.trim().replace("$tenant", tenant.as_str());
         let credentials = Credentials { tenant, token_file, ca_file, cert_file, key_file };
         let mut receivers = Self::from_urls(name.trim(), urls, format);
         for receiver in &mut receivers {
-            receiver.wishes = wishes.clone();
+            receiver.filter = filter.clone();
             receiver.address.credentials = credentials.clone();
         }
         Ok(receivers)
@@ -155,7 +155,7 @@ impl Receiver {
             let title = if is_single { name.to_owned() } else { format!("{name} {number}") };
             let name = if format == Format::Slack { title.clone() } else { name.to_owned() };
             let address = Address { url, format, credentials: Credentials::default() };
-            Self { name, title, wishes: Wishes::default(), address }
+            Self { name, title, filter: ReceiverFilter::default(), address }
         };
         (1..).zip(urls).map(to_receiver).collect()
     }

@@ -7,7 +7,7 @@ use reqwest::Url;
 use crate::service::FindingsService;
 use crate::service::keep::coincidence::Explanation;
 use crate::service::keep::document::FindingsDocument;
-use crate::service::keep::firing::Firing;
+use crate::service::keep::firing::FiringAlert;
 use crate::service::keep::life::StoredFinding;
 
 /// Maximum number of characters of a name. Names with generic types can be many kilobytes long.
@@ -25,8 +25,8 @@ pub(super) struct Row {
 
 impl FindingsService {
     /// Writes the answer to one of the team's own alerts.
-    pub(super) fn write_answer(&self, tenant: &TenantId, firing: &Firing, document: &FindingsDocument) -> Row {
-        let Firing { name, service, namespace, finding, .. } = firing;
+    pub(super) fn write_answer(&self, tenant: &TenantId, firing: &FiringAlert, document: &FindingsDocument) -> Row {
+        let FiringAlert { name, service, namespace, finding, .. } = firing;
         let cause = finding.as_ref().and_then(|id| document.find(id)).map(Explanation::Finding);
         let explanation = cause.unwrap_or_else(|| document.explain(service, namespace, self.now_ms()));
         let text = explanation.describe(&shorten(service, NAME_CHARS_MAX), |stored| self.write_line(tenant, stored));

@@ -19,7 +19,7 @@ use crate::scope::is_watched;
 use crate::service::FindingsService;
 use crate::service::keep::coincidence::Explanation;
 use crate::service::keep::document::{FindingsDocument, finding_id};
-use crate::service::keep::firing::Firing;
+use crate::service::keep::firing::FiringAlert;
 use crate::service::send::{ALERT_NAME, shorten};
 
 /// Maximum number of characters of an alert's name and namespace that are kept.
@@ -57,7 +57,7 @@ impl FindingsService {
 
         let add = |document: &mut FindingsDocument| Ok(document.add_firings(&firings, now_ms));
         let (document, receipt) = Box::pin(self.store.change(tenant, add)).await?;
-        Box::pin(self.queue_news(tenant, &self.without_expired(tenant, document))).await;
+        Box::pin(self.queue_notifications(tenant, &self.without_expired(tenant, document))).await;
         Ok(AlertReceipt { passed_over: receipt.passed_over + posted - firings.len(), ..receipt })
     }
 
@@ -107,14 +107,14 @@ fn name_alert(labels: &BTreeMap<String, String>) -> String {
 }
 
 /// Returns `None` for an alert that has ended, is our own, or is about no known service.
-fn to_firing(alert: &PostedAlert, directory: &Directory, now_ms: i64) -> Option<Firing> {
+fn to_firing(alert: &PostedAlert, directory: &Directory, now_ms: i64) -> Option<FiringAlert> {
     let PostedAlert { status, labels, starts_at } = alert;
     let name = name_alert(labels);
     if status.trim().eq_ignore_ascii_case("resolved") || name == ALERT_NAME {
         return None;
     }
     let service = directory.find_service(labels)?;
-    Some(Firing {
+    Some(FiringAlert {
         name,
         service: service.to_owned(),
         namespace: shorten(find_label(labels, Namespace).unwrap_or_default(), NAME_CHARS_MAX),
@@ -122,6 +122,6 @@ fn to_firing(alert: &PostedAlert, directory: &Directory, now_ms: i64) -> Option<
         // Go writes a missing time as the year 1.
         starts_ms: parse_time_to_unix_ms(starts_at, now_ms).ok().filter(|starts_ms| *starts_ms > 0),
         received_ms: now_ms,
-        ..Firing::default()
+        ..FiringAlert::default()
     })
 }

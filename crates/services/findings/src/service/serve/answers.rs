@@ -88,7 +88,7 @@ fn fold(findings: &mut Vec<StoredFinding>, id: Option<&str>) {
     }
 }
 
-/// Marks the silences of a tenant that sends nothing at all, if there are several, and returns the note about them.
+/// Flags the silences of a tenant that sends nothing at all, if there are several, and returns the note about them.
 fn mark_stall(findings: &mut [StoredFinding]) -> Option<QueryResultCaveat> {
     let is_silence = |it: &&mut Finding| it.trouble == TroubleKind::Silence && it.state == FindingState::Open;
     let silences = Vec::from_iter(findings.iter_mut().map(|stored| &mut stored.finding).filter(is_silence));
@@ -152,7 +152,7 @@ impl FindingsService {
         let mut notes = self.describe_failing_receivers(tenant, &document).await;
         notes.extend(document.delay.take());
         if let Some(check) = document.find_current_check(self.now_ms()).cloned() {
-            notes.extend(check.excuses);
+            notes.extend(check.suppressions);
             notes.extend(check.is_stalled.then(|| mark_stall(&mut document.findings)).flatten());
         }
         let mut dismissals = Vec::from_iter(document.dismissals.into_values());
@@ -180,7 +180,7 @@ impl FindingsService {
     }
 
     fn describe_checks(&self, tenant: &TenantId, document: &FindingsDocument) -> FindingScanProgress {
-        let census = document.census.unwrap_or_default();
+        let service_counts = document.service_counts.unwrap_or_default();
         let since_ms = self.now_ms() - WEEK_MS;
         // The first version of a service that the periodic checks see does not count as a release, because it has no predecessor to compare
         // with.
@@ -209,10 +209,10 @@ impl FindingsService {
             listening_since_ms: self.find_listening_start_ms(document),
             services_for_incidents: incident_check.map_or(0, |check| check.services),
             services_for_incidents_failed: incident_check.map_or(0, |check| check.failed),
-            until_ms: document.census.map(|census| census.until_ms),
-            services: census.services,
-            services_with_versions: census.with_versions,
-            services_with_memory: census.with_memory,
+            until_ms: document.service_counts.map(|service_counts| service_counts.until_ms),
+            services: service_counts.services,
+            services_with_versions: service_counts.with_versions,
+            services_with_memory: service_counts.with_memory,
             releases_judged: recent()
                 .filter(|it| matches!(it.verdict, ReleaseVerdict::Pass | ReleaseVerdict::Fail))
                 .count(),

@@ -8,7 +8,7 @@ use futures::future::try_join_all;
 
 use super::answers::{FindingFilter, sort_by_urgency};
 use crate::service::FindingsService;
-use crate::service::check::newcomers::NEW_SERVICES_MAX;
+use crate::service::check::new_services::NEW_SERVICES_MAX;
 
 /// The number of findings and of releases in the overview of a service.
 const OVERVIEW_FINDINGS: usize = 20;

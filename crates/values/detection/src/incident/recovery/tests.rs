@@ -4,14 +4,14 @@ use flamelake_model::TimeRange;
 use flamelake_readings::topic::ProfileCategory;
 
 use super::*;
-use crate::incident::absence::Excuses;
+use crate::incident::absence::SuppressionHints;
 use crate::incident::cause::Cause;
 use crate::incident::grid::{Measure, PodId};
 use crate::incident::verdict::Restarts;
 
-const RECOVERED: Course = Course::Over(Ending::Recovered);
-const GONE: Course = Course::Over(Ending::PodsGone);
-const NORMAL: Course = Course::Over(Ending::NewNormal);
+const RECOVERED: RecoveryStatus = RecoveryStatus::Over(Ending::Recovered);
+const GONE: RecoveryStatus = RecoveryStatus::Over(Ending::PodsGone);
+const NORMAL: RecoveryStatus = RecoveryStatus::Over(Ending::NewNormal);
 
 fn draw(pods: &[&str]) -> Grid {
     let to_pod = |(number, minutes): (usize, &&str)| {
@@ -30,7 +30,7 @@ fn draw(pods: &[&str]) -> Grid {
         measure: Measure { kind: "cpu".to_owned(), title: "CPU".to_owned(), category, unit: "cores".to_owned() },
         is_state: false,
         is_from_machines: false,
-        excuses: Excuses::default(),
+        suppression_hints: SuppressionHints::default(),
         pods: pods.iter().enumerate().map(to_pod).collect(),
     }
 }
@@ -40,7 +40,7 @@ fn report(symptom: Symptom, before: f64, now: f64) -> Verdict {
 }
 
 /// Judges `pods`, some `minutes` after the detector's last report.
-fn judge(verdict: &Verdict, minutes: i64, pods: &[&str]) -> Course {
+fn judge(verdict: &Verdict, minutes: i64, pods: &[&str]) -> RecoveryStatus {
     let recent = RecentProfiles {
         until_ms: minutes * MINUTE_MS,
         grid: Some(&draw(pods)),
@@ -54,8 +54,8 @@ fn judge(verdict: &Verdict, minutes: i64, pods: &[&str]) -> Course {
 fn a_rise_lasts_until_every_pod_has_recovered_or_a_day_has_passed() {
     let rise = report(Symptom::Rise, 1.0, 9.0);
     assert_eq!(judge(&rise, 5, &["9999999991"]), RECOVERED);
-    assert_eq!(judge(&rise, 5, &["9999999991", "9999999999"]), Course::Lasts);
-    assert_eq!(judge(&rise, 200, &["9999999991"]), Course::Lasts);
+    assert_eq!(judge(&rise, 5, &["9999999991", "9999999999"]), RecoveryStatus::Lasts);
+    assert_eq!(judge(&rise, 200, &["9999999991"]), RecoveryStatus::Lasts);
     assert_eq!(judge(&rise, 200, &["9999999111"]), RECOVERED);
     assert_eq!(judge(&rise, 1440, &["9999999999"]), NORMAL);
     assert_eq!(judge(&report(Symptom::Climb, 1.0, 9.0), 30, &["9999999999"]), NORMAL);
@@ -64,7 +64,7 @@ fn a_rise_lasts_until_every_pod_has_recovered_or_a_day_has_passed() {
 #[test]
 fn missing_profiles_are_no_recovery() {
     let rise = report(Symptom::Rise, 1.0, 9.0);
-    assert_eq!(judge(&rise, 5, &["99999....."]), Course::Unknown);
+    assert_eq!(judge(&rise, 5, &["99999....."]), RecoveryStatus::Unknown);
     assert_eq!(judge(&rise, 180, &[]), GONE);
     let of_one = Verdict { pods: vec!["0".to_owned()], ..rise.clone() };
     assert_eq!(judge(&of_one, 5, &["99999.....", ".....11111"]), GONE);
@@ -74,14 +74,14 @@ fn missing_profiles_are_no_recovery() {
 #[test]
 fn an_outage_lasts_until_the_service_works() {
     let silence = report(Symptom::Silence, 9.0, 0.0);
-    assert_eq!(judge(&silence, 600, &[]), Course::Lasts);
+    assert_eq!(judge(&silence, 600, &[]), RecoveryStatus::Lasts);
     assert_eq!(judge(&silence, 600, &[".........9"]), RECOVERED);
     assert_eq!(judge(&silence, 1440, &[]), NORMAL);
     let fall = report(Symptom::Fall, 9.0, 0.0);
-    assert_eq!(judge(&fall, 60, &["0000000001"]), Course::Lasts);
+    assert_eq!(judge(&fall, 60, &["0000000001"]), RecoveryStatus::Lasts);
     assert_eq!(judge(&fall, 60, &["0000000005"]), RECOVERED);
     let restarts = report(Symptom::Breaks(Restarts { count: 3, are_certain: true, is_out_of_memory: false }), 0.0, 0.0);
-    assert_eq!(judge(&restarts, 600, &["1...1....1"]), Course::Lasts);
+    assert_eq!(judge(&restarts, 600, &["1...1....1"]), RecoveryStatus::Lasts);
     assert_eq!(judge(&restarts, 600, &["..11111111"]), RECOVERED);
 }
 

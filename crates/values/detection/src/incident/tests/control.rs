@@ -7,8 +7,8 @@ use flamelake_readings::report::SourceFileLine;
 use super::*;
 use crate::finding::Harm;
 use crate::incident::control::judge;
-use crate::incident::grid::Stretch;
-use crate::incident::stacks::StretchStacks;
+use crate::incident::grid::PodInterval;
+use crate::incident::stacks::PodIntervalStacks;
 use crate::incident::work::MainKind;
 
 const SERVE: &str = "net/http.serverHandler.ServeHTTP";
@@ -26,8 +26,8 @@ fn in_requests(stacks: &[(&str, f64)]) -> Stacks {
     stacks.iter().map(|(stack, cost)| (format!("{SERVE};{stack}"), *cost)).collect()
 }
 
-fn to_stretch_stacks(stacks: Stacks, total: f64) -> StretchStacks {
-    let mut read = StretchStacks { total, ..StretchStacks::default() };
+fn to_interval_stacks(stacks: Stacks, total: f64) -> PodIntervalStacks {
+    let mut read = PodIntervalStacks { total, ..PodIntervalStacks::default() };
     stacks.iter().for_each(|(stack, cost)| read.tree.add(stack.split(';'), (1e6 * cost) as i64));
     (read.own, read.libraries) = read.tree.names().map(str::to_owned).partition(|name| name.starts_with("main."));
     read
@@ -63,9 +63,9 @@ fn find_verdicts_beside(
 ) -> Vec<Verdict> {
     let history = draw_history(category, &stacks);
     let main = MainKind { history: &draw_history(ProfileCategory::Cpu, &cpu), work_in_stacks: None };
-    let read = |Stretch { span, total, .. }: &Stretch| {
+    let read = |PodInterval { span, total, .. }: &PodInterval| {
         let minutes = span.from_ms / MINUTE_MS..span.until_ms / MINUTE_MS;
-        to_stretch_stacks(minutes.flat_map(|minute| stacks(minute as f64 - HISTORY as f64)).collect(), *total)
+        to_interval_stacks(minutes.flat_map(|minute| stacks(minute as f64 - HISTORY as f64)).collect(), *total)
     };
     let suspicion = history.list_suspicions().pop().expect("each case passes the test for a rise");
     judge(&history, main, &suspicion, &[read(&suspicion.before), read(&suspicion.now)])
@@ -152,7 +152,7 @@ fn the_holder_of_a_pool_comes_before_its_queue() {
 
 #[test]
 fn an_installed_program_is_its_own_code() {
-    let mut stacks = to_stretch_stacks(vec![("start;listen;show;render".to_owned(), 1.0)], 1.0);
+    let mut stacks = to_interval_stacks(vec![("start;listen;show;render".to_owned(), 1.0)], 1.0);
     let places =
         [("start", "wiki"), ("listen", "webserver"), ("show", "wiki"), ("render", "markup")].map(|(name, package)| {
             (name.to_owned(), SourceFileLine { file: format!("/venv/lib/site-packages/{package}/{name}.py"), line: 1 })

@@ -16,7 +16,7 @@ fn draw_pods(lives: &[&str]) -> Grid {
                 '-' => Some(60.0),
                 _ => Some(300.0),
             };
-            pod.seams[minute].is_new_process = sign == 'R';
+            pod.gaps[minute].is_new_process = sign == 'R';
         }
         (PodId { name: format!("pod-{number}"), ..PodId::default() }, pod)
     };
@@ -63,7 +63,7 @@ fn restarts_are_a_loop_from_the_third_on_and_until_the_next_is_overdue() {
 fn a_profiler_of_a_machine_shows_restarts_only_by_new_containers() {
     let find = |life: &str| {
         let main = &Grid { is_from_machines: true, ..draw_pods(&[life]) };
-        let verdict = RestartSigns::new(main).find_restarts().filter(|_| main.has_seams())?;
+        let verdict = RestartSigns::new(main).find_restarts().filter(|_| main.has_gaps())?;
         Some(verdict.harm)
     };
     assert_eq!(find("#  ##  ##  #"), None, "idle now and then");
@@ -80,20 +80,20 @@ fn the_heaps_of_another_agent_show_the_gaps_that_a_profiler_of_a_machine_cannot(
 
 #[test]
 fn a_gap_is_no_fault_if_sampling_a_job_or_an_idle_sdk_explains_it() {
-    let find = |life: &str, excuses: Excuses| {
-        let main = &Grid { excuses, ..draw_pods(&[life]) };
+    let find = |life: &str, suppression_hints: SuppressionHints| {
+        let main = &Grid { suppression_hints, ..draw_pods(&[life]) };
         RestartSigns::new(main).find_restarts().or_else(|| find_stop(main, &[], &[])).map(|it| it.describe())
     };
     let [interrupted, silent] = ["#  ##  ##", "#     "];
-    let sampled = Excuses { dropped_share: 0.5, ..Excuses::default() };
-    let skipping = Excuses { skips_idle_time: true, ..Excuses::default() };
+    let sampled = SuppressionHints { dropped_share: 0.5, ..SuppressionHints::default() };
+    let skipping = SuppressionHints { skips_idle_time: true, ..SuppressionHints::default() };
     for life in [interrupted, silent] {
-        assert!(find(life, Excuses::default()).is_some());
+        assert!(find(life, SuppressionHints::default()).is_some());
         assert_eq!(find(life, sampled), None);
         assert!(find(life, skipping).unwrap().contains("may only be idle"));
     }
     assert!(find(&format!("#{:20}", ""), sampled).is_some(), "too long for chance");
-    assert_eq!(find(silent, Excuses { is_job: true, ..Excuses::default() }), None);
+    assert_eq!(find(silent, SuppressionHints { is_job: true, ..SuppressionHints::default() }), None);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use flamelake_model::{DAY_MS, HOUR_MS, StatusError, TimeRange};
 use super::releases::{DueRollouts, RolloutResult};
 use super::{FOLLOW_EVERY_MS, Inspection, InspectionTrigger, to_scope};
 use crate::service::check::reader::{ProfiledFleet, select_service};
-use crate::service::keep::fault::{Clues, Fault};
+use crate::service::keep::fault::{DetectorState, Fault};
 use crate::service::keep::verdict::Verdict;
 
 /// How often to search for regressions that did not come with a new release.
@@ -140,7 +140,7 @@ impl Inspection<'_> {
         if regression.courses.is_empty() || finding.seen_ms > self.span.until_ms {
             return fault;
         }
-        if let Some(seen_ms) = regression.courses.iter().filter_map(|course| course.seen_ms).max() {
+        if let Some(seen_ms) = regression.courses.iter().filter_map(|recovery_status| recovery_status.seen_ms).max() {
             let total = fleet.mean_cost_rate_including_pauses(
                 TimeRange::half_open(regression.since_ms, seen_ms).truncate_to_last_ms(DAY_MS),
             );
@@ -155,8 +155,8 @@ impl Inspection<'_> {
             finding.cores = if *subject == MeasuredResource::Cpu { amount } else { 0.0 };
             finding.seen_ms = seen_ms.clamp(finding.seen_ms, self.span.until_ms);
         }
-        if let Some(course) = regression.courses.iter().find(|course| course.is_open) {
-            finding.labels = keep_routing_labels(&course.labels);
+        if let Some(recovery_status) = regression.courses.iter().find(|recovery_status| recovery_status.is_open) {
+            finding.labels = keep_routing_labels(&recovery_status.labels);
         }
         finding.resolved_ms = (!regression.is_still_present()).then_some(finding.seen_ms);
         fault
@@ -176,12 +176,12 @@ impl Inspection<'_> {
         let evidence = FindingEvidence { baseline, candidate, basis, ..FindingEvidence::default() };
         let new = self.new_finding(FindingKind::Regression, &subject, profiled);
         let finding = Finding { version, title, function, other_functions: others, since_ms, evidence, ..new };
-        Fault { finding, clues: Clues { onset, ..Clues::default() } }
+        Fault { finding, detector_state: DetectorState { onset, ..DetectorState::default() } }
     }
 }
 
 /// Converts a stored finding back to a regression, with the fields that the search needs to track it.
-fn to_regression(Fault { finding, clues }: &Fault) -> Regression {
+fn to_regression(Fault { finding, detector_state }: &Fault) -> Regression {
     let SelectorWithTimeRange { name, from_ms, until_ms, .. } = finding.evidence.baseline.clone().unwrap_or_default();
     Regression {
         function: finding.function.clone(),
@@ -191,7 +191,7 @@ fn to_regression(Fault { finding, clues }: &Fault) -> Regression {
             ProfileSelection::default(),
         ],
         since_ms: finding.since_ms,
-        onset: clues.onset.clone(),
+        onset: detector_state.onset.clone(),
         ..Regression::default()
     }
 }

@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flamelake_detection::finding::{Finding, FindingState, FindingsOverview, TroubleKind};
-use flamelake_detection::incident::recovery::{Course, RecentProfiles};
-use flamelake_detection::overview::FirstLead;
+use flamelake_detection::incident::recovery::{RecentProfiles, RecoveryStatus};
+use flamelake_detection::overview::Badge;
 use flamelake_model::StatusError;
 use flamelake_overview::{IncidentVerdict, MinuteVerdicts, Reading, ServiceDetector, ServiceMinute};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::SharedMinute;
-use crate::service::check::hearing::Excuse;
+use crate::service::check::ingestion_health::SuppressionReason;
 use crate::service::keep::document::FindingsDocument;
-use crate::service::keep::fault::{Clues, Fault};
+use crate::service::keep::fault::{DetectorState, Fault};
 use crate::service::keep::life::StoredFinding;
 use crate::service::keep::verdict::Verdict;
 
@@ -22,7 +22,7 @@ const SERVICE_BYTES: usize = 8 << 10;
 
 /// What is kept from the previous check of a service.
 #[derive(Debug)]
-pub(super) struct ServiceMemory {
+pub(super) struct ServiceCheckState {
     detector: ServiceDetector,
     /// The types that the service was sending at the last full read. A new one can be the first sign of an incident.
     types: BTreeSet<String>,
@@ -48,23 +48,23 @@ pub(super) struct ServiceCheck<'a> {
     pub(super) known: KnownService<'a>,
     /// The types that the service sends now.
     pub(super) types: BTreeSet<String>,
-    pub(super) memory: ServiceMemory,
+    pub(super) memory: ServiceCheckState,
 }
 
 /// The result of a [`ServiceCheck`].
-pub(super) struct Judgement {
+pub(super) struct ServiceCheckResult {
     pub(super) service: String,
-    pub(super) memory: ServiceMemory,
+    pub(super) memory: ServiceCheckState,
     /// The faults that were found stay even if a query has failed.
     pub(super) verdicts: Vec<Verdict>,
     pub(super) has_new_fault: bool,
     /// Why its silence is not reported.
-    pub(super) excuse: Option<Excuse>,
+    pub(super) suppression: Option<SuppressionReason>,
     /// The harmless reason for a higher cost, or why the service could not be judged in full.
-    pub(super) note: Result<Option<FirstLead>, StatusError>,
+    pub(super) note: Result<Option<Badge>, StatusError>,
 }
 
-impl ServiceMemory {
+impl ServiceCheckState {
     pub(super) fn new(service: &str) -> Self {
         Self {
             detector: ServiceDetector::new(service),
@@ -100,9 +100,9 @@ impl KnownService<'_> {
 }
 
 impl ServiceCheck<'_> {
-    pub(super) async fn run(mut self, minute: ServiceMinute<'_>) -> Judgement {
-        self.known.overview.listening_since_ms = self.shared.task.hearing.find_start_ms(&self.service);
-        let (found, excuse) = Box::pin(self.detect(&minute))
+    pub(super) async fn run(mut self, minute: ServiceMinute<'_>) -> ServiceCheckResult {
+        self.known.overview.listening_since_ms = self.shared.task.ingestion_health.find_start_ms(&self.service);
+        let (found, suppression) = Box::pin(self.detect(&minute))
             .await
             .unwrap_or_else(|error| (MinuteVerdicts { failure: Some(error), ..MinuteVerdicts::default() }, None));
         let has_new_fault = !self.known.has_all(&found.incidents);
@@ -110,7 +110,7 @@ impl ServiceCheck<'_> {
         let note = Box::pin(self.give_verdicts(&minute, found, &mut verdicts)).await;
         self.memory.judged_ms = self.shared.task.until_ms;
         self.memory.has_note = matches!(note, Ok(Some(_)));
-        Judgement { service: self.service, memory: self.memory, verdicts, has_new_fault, excuse, note }
+        ServiceCheckResult { service: self.service, memory: self.memory, verdicts, has_new_fault, suppression, note }
     }
 
     /// Adds the verdicts, and returns the service's note.
@@ -119,12 +119,13 @@ impl ServiceCheck<'_> {
         minute: &ServiceMinute<'_>,
         MinuteVerdicts { incidents, note, failure }: MinuteVerdicts,
         verdicts: &mut Vec<Verdict>,
-    ) -> Result<Option<FirstLead>, StatusError> {
+    ) -> Result<Option<Badge>, StatusError> {
         let mut unreported = self.known.incidents.clone();
         unreported.retain(|known| !incidents.iter().any(|new| is_named_alike(&known.finding, &new.finding)));
-        for (rank, IncidentVerdict { finding, mark, recovery }) in incidents.into_iter().enumerate() {
-            let clues = Clues { mark, rank: Some(rank), recovery: Some(recovery), ..Clues::default() };
-            verdicts.push(Verdict::Fault(Box::new(Fault { finding, clues })));
+        for (rank, IncidentVerdict { finding, badge, recovery }) in incidents.into_iter().enumerate() {
+            let detector_state =
+                DetectorState { badge, rank: Some(rank), recovery: Some(recovery), ..DetectorState::default() };
+            verdicts.push(Verdict::Fault(Box::new(Fault { finding, detector_state })));
         }
         if let Some(failure) = failure {
             return Err(failure);
@@ -136,13 +137,16 @@ impl ServiceCheck<'_> {
     }
 
     /// New trouble is confirmed by a full read with a current catalog, so that no cache can cause a false alarm.
-    async fn detect(&mut self, minute: &ServiceMinute<'_>) -> Result<(MinuteVerdicts, Option<Excuse>), StatusError> {
-        let ServiceMemory { detector, types, judged_ms, .. } = &self.memory;
+    async fn detect(
+        &mut self,
+        minute: &ServiceMinute<'_>,
+    ) -> Result<(MinuteVerdicts, Option<SuppressionReason>), StatusError> {
+        let ServiceCheckState { detector, types, judged_ms, .. } = &self.memory;
         if !detector.needs_full_read() && self.types.is_subset(types) {
-            let late_ms = self.shared.task.hearing.find_oldest_late_ms(&self.service, *judged_ms);
-            let (found, excuse) = self.judge(minute, Reading::New { late_ms }).await?;
+            let late_ms = self.shared.task.ingestion_health.find_oldest_late_ms(&self.service, *judged_ms);
+            let (found, suppression) = self.judge(minute, Reading::New { late_ms }).await?;
             if self.known.has_all(&found.incidents) && (self.memory.has_note || found.note.is_none()) {
-                return Ok((found, excuse));
+                return Ok((found, suppression));
             }
         }
         self.shared.refresh_catalog().await?;
@@ -154,13 +158,14 @@ impl ServiceCheck<'_> {
         &mut self,
         minute: &ServiceMinute<'_>,
         reading: Reading,
-    ) -> Result<(MinuteVerdicts, Option<Excuse>), StatusError> {
+    ) -> Result<(MinuteVerdicts, Option<SuppressionReason>), StatusError> {
         let mut found = self.memory.detector.judge(minute, &self.known.overview, reading).await?;
         let is_silence = |verdict: &IncidentVerdict| verdict.finding.trouble == TroubleKind::Silence;
         let is_silent = found.incidents.iter().any(is_silence);
-        let excuse = self.shared.task.hearing.excuse_silence(&self.service).filter(|_| is_silent);
-        found.incidents.retain(|verdict| excuse.is_none() || !is_silence(verdict));
-        Ok((found, excuse))
+        let suppression =
+            self.shared.task.ingestion_health.find_suppression_reason(&self.service).filter(|_| is_silent);
+        found.incidents.retain(|verdict| suppression.is_none() || !is_silence(verdict));
+        Ok((found, suppression))
     }
 
     async fn test_recovery(
@@ -169,7 +174,7 @@ impl ServiceCheck<'_> {
         incident: &StoredFinding,
     ) -> Result<Option<Verdict>, StatusError> {
         let SharedMinute { task, heard, .. } = self.shared;
-        let test = incident.clues.recovery.clone().unwrap_or_default();
+        let test = incident.detector_state.recovery.clone().unwrap_or_default();
         let grid = self.memory.detector.read_for_recovery(minute, &test).await?;
         let at_ms = task.until_ms;
         let recent = RecentProfiles {
@@ -180,9 +185,9 @@ impl ServiceCheck<'_> {
         };
         let id = incident.finding.id.clone();
         Ok(match test.judge(&incident.finding, recent) {
-            Course::Lasts => Some(Verdict::Lasts { id, at_ms }),
-            Course::Over(ending) => Some(Verdict::Over { id, at_ms, ending }),
-            Course::Unknown => None,
+            RecoveryStatus::Lasts => Some(Verdict::Lasts { id, at_ms }),
+            RecoveryStatus::Over(ending) => Some(Verdict::Over { id, at_ms, ending }),
+            RecoveryStatus::Unknown => None,
         })
     }
 }

@@ -1,11 +1,11 @@
-//! Finds the marks that the background check has not stored (docs/design/overview.md#marks). Short samples of all services show the
+//! Finds the badges that the background check has not stored (docs/design/overview.md#badges). Short samples of all services show the
 //! suspects, and the detector then judges each of them, as it does for an overview.
 
 use std::collections::BTreeSet;
 
 use flamelake_detection::finding::TroubleKind;
 use flamelake_detection::incident::RECENT;
-use flamelake_detection::overview::FirstLeadList;
+use flamelake_detection::overview::BadgeList;
 use flamelake_detection::overview::suspects::{FleetSamples, ProbeKind, SampleTime, Suspect, list_sample_times};
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{Labels, StatusError, label_name};
@@ -18,8 +18,8 @@ use flamelake_readings::topic::{OWN_CODE_IN_HANDLERS_FILTER, group_types_for_ove
 use flamelake_rpc::large_answers::run_blocking;
 use futures::future::try_join_all;
 
-use super::detection::Look;
-use super::incident::{MarkedService, mark_service};
+use super::detection::Evaluation;
+use super::incident::{BadgedService, find_service_badge};
 use super::records::Records;
 use super::source::KindProfiles;
 use super::tenant_service::{list_key_labels, split_service_key, to_service_key};
@@ -34,14 +34,14 @@ const FLEET_KINDS_MAX: usize = 2 * KINDS_MAX;
 
 impl Overviews {
     /// Lists the selected services that have a lead at the end of the range.
-    pub(crate) async fn list_first_leads(
+    pub(crate) async fn list_badges(
         &self,
         request: &Request,
         selector: &str,
         (start, end): (i64, i64),
         findings: &dyn StoredFindings,
-    ) -> Result<FirstLeadList, StatusError> {
-        let mut list = FirstLeadList::default();
+    ) -> Result<BadgeList, StatusError> {
+        let mut list = BadgeList::default();
         let Some(selection) = self.check_selection(request, selector, start, end).await? else { return Ok(list) };
         let selection = self.select_history(request, &selection);
         let mut kinds = self.list_fleet_kinds(request, &selection).await?;
@@ -65,12 +65,12 @@ impl Overviews {
             list.notes.push(QueryResultCaveat::new("services_left_out", text));
             suspects.truncate(SERVICES_MAX);
         }
-        let search = FirstLeadSearch { api: self, request, selection: &selection, probes: &probes, findings };
+        let search = BadgeSearch { api: self, request, selection: &selection, probes: &probes, findings };
         for some in suspects.chunks(SERVICES_AT_ONCE) {
             let reads = Vec::from_iter(some.iter().map(|suspect| Box::pin(search.search_in_own_tenant(suspect))));
-            for (marked, note) in try_join_all(reads).await? {
-                if let Some(MarkedService { mark, incident }) = marked {
-                    list.marks.push(mark);
+            for (badged, note) in try_join_all(reads).await? {
+                if let Some(BadgedService { badge, incident }) = badged {
+                    list.badges.push(badge);
                     list.findings.extend(incident);
                 }
                 list.notes.extend(note.filter(|note| list.notes.iter().all(|known| known.kind != note.kind)));
@@ -153,7 +153,7 @@ async fn list_suspects(probes: &[Probe<'_>]) -> Result<Vec<Suspect>, StatusError
 }
 
 /// Examines the suspects of one request.
-struct FirstLeadSearch<'a> {
+struct BadgeSearch<'a> {
     api: &'a Overviews,
     request: &'a Request,
     selection: &'a Selection,
@@ -161,35 +161,35 @@ struct FirstLeadSearch<'a> {
     findings: &'a dyn StoredFindings,
 }
 
-impl<'a> FirstLeadSearch<'a> {
-    /// Like [`Self::find_first_lead`], for a suspect that is named by its key. It is examined as its own tenant would examine it.
+impl<'a> BadgeSearch<'a> {
+    /// Like [`Self::find_badge`], for a suspect that is named by its key. It is examined as its own tenant would examine it.
     async fn search_in_own_tenant(
         &self,
         keyed: &Suspect,
-    ) -> Result<(Option<MarkedService>, Option<QueryResultCaveat>), StatusError> {
+    ) -> Result<(Option<BadgedService>, Option<QueryResultCaveat>), StatusError> {
         let (tenant, service) = split_service_key(&keyed.service);
         let suspect = Suspect { service: service.to_owned(), ..keyed.clone() };
-        let Some(tenant) = tenant else { return Box::pin(self.find_first_lead(&suspect)).await };
+        let Some(tenant) = tenant else { return Box::pin(self.find_badge(&suspect)).await };
         let request = &self.request.of_tenant(tenant);
         let asked = self.selection.range;
         let Some(range) = self.api.frontend.checked_range(request, asked.start().0, asked.end().0).await? else {
             return Ok((None, None));
         };
         let selection = &Selection { range, ..self.selection.clone() };
-        let search = FirstLeadSearch { request, selection, ..*self };
-        let (mut marked, note) = Box::pin(search.find_first_lead(&suspect)).await?;
-        if let Some(MarkedService { mark, incident }) = &mut marked {
-            mark.tenant = Some(tenant.to_owned());
+        let search = BadgeSearch { request, selection, ..*self };
+        let (mut badged, note) = Box::pin(search.find_badge(&suspect)).await?;
+        if let Some(BadgedService { badge, incident }) = &mut badged {
+            badge.tenant = Some(tenant.to_owned());
             incident.iter_mut().for_each(|finding| tenant.clone_into(&mut finding.tenant));
         }
-        Ok((marked, note))
+        Ok((badged, note))
     }
 
-    /// Returns the mark of a suspect, if it deserves one, and a note if a query failed.
-    async fn find_first_lead(
+    /// Returns the badge of a suspect, if it deserves one, and a note if a query failed.
+    async fn find_badge(
         &self,
         suspect: &Suspect,
-    ) -> Result<(Option<MarkedService>, Option<QueryResultCaveat>), StatusError> {
+    ) -> Result<(Option<BadgedService>, Option<QueryResultCaveat>), StatusError> {
         let selector = self.selection.selector.clone().with_equal(label_name::SERVICE_NAME, &suspect.service);
         let selection = Selection { selector, ..self.selection.clone() };
         let kinds = Box::pin(self.api.list_overview_sources(self.request, &selection)).await?.kinds;
@@ -198,8 +198,8 @@ impl<'a> FirstLeadSearch<'a> {
         };
         let until_ms = selection.range.end().0;
         let records = &Records::default();
-        let look = Look { kinds: &kinds, records, until_ms, lasting: RECENT, listening_since_ms: None };
-        let mut found = Box::pin(look.detect(&is_suspect)).await?;
+        let evaluation = Evaluation { kinds: &kinds, records, until_ms, lasting: RECENT, listening_since_ms: None };
+        let mut found = Box::pin(evaluation.detect(&is_suspect)).await?;
         if found.verdicts.is_empty() {
             return Ok((None, found.to_note()));
         }
@@ -209,10 +209,10 @@ impl<'a> FirstLeadSearch<'a> {
         let has_restarts = found.verdicts.iter().any(|verdict| verdict.trouble_kind() == TroubleKind::Restarts);
         let has_fault = found.verdicts.iter().any(|verdict| verdict.kind().is_fault());
         if has_fault && !kinds.iter().all(is_suspect) || has_restarts && known.listening_since_ms.is_some() {
-            let look = Look { listening_since_ms: known.listening_since_ms, ..look };
-            found = Box::pin(look.detect(&|_| true)).await?;
+            let evaluation = Evaluation { listening_since_ms: known.listening_since_ms, ..evaluation };
+            found = Box::pin(evaluation.detect(&|_| true)).await?;
         }
         let note = found.to_note();
-        Ok((Box::pin(mark_service(&suspect.service, &kinds, found.verdicts, &known)).await?, note))
+        Ok((Box::pin(find_service_badge(&suspect.service, &kinds, found.verdicts, &known)).await?, note))
     }
 }

@@ -1,11 +1,11 @@
-//! Lets everybody who watches the start page share one search for marks.
+//! Lets everybody who watches the start page share one search for badges.
 //!
 //! Each client sends its own time for "now". So requests count as the same if their ranges have the same length and end in the present.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use flamelake_detection::overview::FirstLeadList;
+use flamelake_detection::overview::BadgeList;
 use flamelake_model::{MINUTE_MS, PossiblyIncompleteAnswer, SECOND_MS, TenantLife};
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
@@ -23,7 +23,7 @@ pub(super) fn is_present(end_ms: i64, now_ms: i64) -> bool {
 }
 
 /// The result of one search. The first request computes it while the others wait. If that request fails or is cancelled, the next one tries.
-pub(crate) type FirstLeadsCell = Arc<OnceCell<PossiblyIncompleteAnswer<FirstLeadList>>>;
+pub(crate) type BadgesCell = Arc<OnceCell<PossiblyIncompleteAnswer<BadgeList>>>;
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct SearchKey {
@@ -36,14 +36,14 @@ struct SearchKey {
 #[derive(Debug)]
 struct Search {
     started_ms: i64,
-    result: FirstLeadsCell,
+    result: BadgesCell,
 }
 
-/// The recent searches for marks.
+/// The recent searches for badges.
 #[derive(Debug, Default)]
-pub(crate) struct SharedFirstLeads(Mutex<HashMap<SearchKey, Search>>);
+pub(crate) struct SharedBadges(Mutex<HashMap<SearchKey, Search>>);
 
-impl SharedFirstLeads {
+impl SharedBadges {
     /// Returns the cell for the result of a request. It is a new one unless an equal request came a short time ago.
     pub(crate) fn join(
         &self,
@@ -52,9 +52,9 @@ impl SharedFirstLeads {
         selector: &str,
         (start, end): (i64, i64),
         now_ms: i64,
-    ) -> FirstLeadsCell {
+    ) -> BadgesCell {
         if !is_present(end, now_ms) {
-            return FirstLeadsCell::default();
+            return BadgesCell::default();
         }
         let key = SearchKey {
             tenants,
@@ -65,10 +65,10 @@ impl SharedFirstLeads {
         let mut searches = self.0.lock();
         searches.retain(|_, search| search.started_ms.abs_diff(now_ms) < SHARED_MS);
         if searches.len() >= SEARCHES_MAX && !searches.contains_key(&key) {
-            return FirstLeadsCell::default();
+            return BadgesCell::default();
         }
         let search =
-            searches.entry(key).or_insert_with(|| Search { started_ms: now_ms, result: FirstLeadsCell::default() });
+            searches.entry(key).or_insert_with(|| Search { started_ms: now_ms, result: BadgesCell::default() });
         Arc::clone(&search.result)
     }
 }
@@ -83,7 +83,7 @@ mod tests {
 
     #[test]
     fn only_equal_requests_about_the_present_share_a_search_for_half_a_minute() {
-        let shared = SharedFirstLeads::default();
+        let shared = SharedBadges::default();
         let join = |tenant: &str, selector: &str, length_ms: i64, end: i64, now_ms: i64| {
             shared.join(vec![TenantLife::parse(tenant).unwrap()], false, selector, (end - length_ms, end), now_ms)
         };

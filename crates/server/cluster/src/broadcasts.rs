@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use flamelake_api::flamelake::member::v1;
 use flamelake_api::flamelake::member::v1::inquiry_service_client::InquiryServiceClient;
 use flamelake_api::flamelake::member::v1::inquiry_service_server::{InquiryService, InquiryServiceServer};
-use flamelake_api::roles::inquiry::{ClusterBroadcastHandler, ClusterBroadcastTopic, ClusterBroadcaster};
+use flamelake_api::roles::broadcast::{ClusterBroadcastHandler, ClusterBroadcastTopic, ClusterBroadcaster};
 use flamelake_model::StatusError;
 use flamelake_ring::{ClusterMemberRecord, ClusterRole, MemberId, RingHandle};
 use flamelake_rpc::peer::{self, PeerChannels};

@@ -12,13 +12,13 @@ use flamelake_wire::pushes::Arrivals;
 use crate::service::keep::document::FindingsDocument;
 
 /// A service is not silent if a push of it has arrived within this time. The detector waits as long for the next profile.
-pub(super) const HEARD_WITHIN_MS: i64 = 2 * MINUTE_MS;
+pub(super) const RECENT_PUSH_MS: i64 = 2 * MINUTE_MS;
 /// The note about a gap of the server is shown for as long as that gap could have been a part of an incident.
 const GAP_NOTED_MS: i64 = 15 * MINUTE_MS;
 
-/// What the server knows about its own listening to one tenant.
+/// Whether the server has been able to ingest the pushes of one tenant.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Hearing {
+pub(crate) struct IngestionHealth {
     /// The end of the minute that is judged.
     until_ms: i64,
     arrivals: Arrivals,
@@ -26,9 +26,9 @@ pub(crate) struct Hearing {
     pub(crate) since_ms: Option<i64>,
 }
 
-/// Why a service has no new profiles although it is not silent.
+/// Why the silence of a service is not reported: it pushes, but no new profiles are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Excuse {
+pub(crate) enum SuppressionReason {
     NotStored,
     LateClock,
 }
@@ -39,7 +39,7 @@ pub(super) fn find_listening_start_ms(known: &FindingsDocument, started_ms: i64)
     check.listening_since_ms.max((check.until_ms < started_ms).then_some(started_ms))
 }
 
-impl Hearing {
+impl IngestionHealth {
     pub(super) fn new(until_ms: i64, arrivals: Arrivals, listening_start_ms: Option<i64>) -> Self {
         Self { until_ms, since_ms: listening_start_ms.max(arrivals.limited_ms), arrivals }
     }
@@ -56,18 +56,19 @@ impl Hearing {
         new.map(|late| late.oldest_ms).min()
     }
 
-    pub(super) fn excuse_silence(&self, service: &str) -> Option<Excuse> {
+    pub(super) fn find_suppression_reason(&self, service: &str) -> Option<SuppressionReason> {
         let Arrivals { accepted_ms, dropped_ms, refused_ms, limited_ms, .. } = &self.arrivals;
-        let is_recent = |at_ms: Option<&i64>| at_ms.is_some_and(|at_ms| *at_ms > self.until_ms - HEARD_WITHIN_MS);
+        let is_recent = |at_ms: Option<&i64>| at_ms.is_some_and(|at_ms| *at_ms > self.until_ms - RECENT_PUSH_MS);
         if [dropped_ms.get(service), refused_ms.get(service), limited_ms.as_ref()].into_iter().any(is_recent) {
-            return Some(Excuse::NotStored);
+            return Some(SuppressionReason::NotStored);
         }
-        is_recent(accepted_ms.get(service)).then_some(Excuse::LateClock)
+        is_recent(accepted_ms.get(service)).then_some(SuppressionReason::LateClock)
     }
 
     /// Writes one note for each cause, however many services it concerns.
-    pub(super) fn write_notes(&self, excused: &BTreeMap<Excuse, Vec<String>>) -> Vec<QueryResultCaveat> {
-        let mut notes = Vec::from_iter(excused.iter().map(|(excuse, services)| excuse.to_note(&join_names(services))));
+    pub(super) fn write_notes(&self, suppressed: &BTreeMap<SuppressionReason, Vec<String>>) -> Vec<QueryResultCaveat> {
+        let mut notes =
+            Vec::from_iter(suppressed.iter().map(|(suppression, services)| suppression.to_note(&join_names(services))));
         if let Some(since_ms) = self.since_ms.filter(|since_ms| self.until_ms < since_ms + GAP_NOTED_MS) {
             let text = format!(
                 "The server restarted or refused pushes at {}, so earlier gaps in the profiles are not reported.",
@@ -79,7 +80,7 @@ impl Hearing {
     }
 }
 
-impl Excuse {
+impl SuppressionReason {
     fn to_note(self, services: &str) -> QueryResultCaveat {
         match self {
             Self::NotStored => QueryResultCaveat::new(
@@ -113,12 +114,15 @@ mod tests {
             refused_ms: [at("refused", 1)].into(),
             ..Arrivals::default()
         };
-        let excuse = |limited_ms| {
-            let hearing = Hearing::new(NOW_MS, Arrivals { limited_ms, ..arrivals.clone() }, None);
-            ["late", "dead", "refused"].map(|service| hearing.excuse_silence(service))
+        let suppression = |limited_ms| {
+            let ingestion_health = IngestionHealth::new(NOW_MS, Arrivals { limited_ms, ..arrivals.clone() }, None);
+            ["late", "dead", "refused"].map(|service| ingestion_health.find_suppression_reason(service))
         };
-        assert_eq!(excuse(Some(0)), [Some(Excuse::LateClock), None, Some(Excuse::NotStored)]);
-        assert_eq!(excuse(Some(NOW_MS)), [Some(Excuse::NotStored); 3]);
+        assert_eq!(
+            suppression(Some(0)),
+            [Some(SuppressionReason::LateClock), None, Some(SuppressionReason::NotStored)]
+        );
+        assert_eq!(suppression(Some(NOW_MS)), [Some(SuppressionReason::NotStored); 3]);
     }
 
     #[test]

@@ -8,20 +8,20 @@ const HARM: &str = "harm";
 
 /// A receiver's list of `kinds`.
 #[derive(Clone, Debug)]
-pub(super) struct Wishes {
+pub(super) struct ReceiverFilter {
     /// Whether it gets what the webhook gets, because it has no list.
     has_default: bool,
     has_harm: bool,
     kinds: Vec<FindingKind>,
 }
 
-impl Default for Wishes {
+impl Default for ReceiverFilter {
     fn default() -> Self {
         Self { has_default: true, has_harm: false, kinds: Vec::new() }
     }
 }
 
-impl Wishes {
+impl ReceiverFilter {
     pub(super) fn parse(names: &[String]) -> Result<Self, String> {
         let (harm, kinds): (Vec<_>, Vec<_>) = names.iter().partition(|name| name.trim().eq_ignore_ascii_case(HARM));
         let kinds = kinds.into_iter().map(|name| parse_kind(name)).collect::<Result<_, _>>()?;

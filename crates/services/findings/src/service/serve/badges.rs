@@ -1,10 +1,10 @@
-//! Gives the overviews of the query API what is stored: a service's findings, and the marks of the start page.
+//! Gives the overviews of the query API what is stored: a service's findings, and the badges of the start page.
 
 use std::cmp::Reverse;
 
 use async_trait::async_trait;
 use flamelake_detection::finding::{Finding, FindingState, FindingsOverview};
-use flamelake_detection::overview::{FirstLead, FirstLeadList};
+use flamelake_detection::overview::{Badge, BadgeList};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_overview::StoredFindings;
 use flamelake_readings::amount::format_count_with_noun;
@@ -21,38 +21,40 @@ impl StoredFindings for FindingsService {
         self.list_open_findings_and_newest_releases(tenants, service).await
     }
 
-    async fn read_marks(&self, tenant: &TenantId) -> Result<Option<FirstLeadList>, StatusError> {
+    async fn read_badges(&self, tenant: &TenantId) -> Result<Option<BadgeList>, StatusError> {
         let limits = self.deps.limits.for_tenant(tenant);
         if !limits.findings_enabled {
             return Ok(None);
         }
         let document = self.load_with_progress(tenant).await?;
         let Some(check) = document.find_current_check(self.now_ms()) else { return Ok(None) };
-        let mut marks = mark_incidents(&document, |finding| self.present(tenant, finding));
-        let is_unmarked = |note: &&FirstLead| marks.binary_search_by(|mark| mark.service.cmp(&note.service)).is_err();
-        let harmless = Vec::from_iter(check.notes.iter().filter(is_unmarked).cloned());
-        marks.extend(harmless);
-        marks.retain(|mark| is_watched(&limits, &mark.service));
+        let mut badges = list_incident_badges(&document, |finding| self.present(tenant, finding));
+        let has_no_badge = |note: &&Badge| badges.binary_search_by(|badge| badge.service.cmp(&note.service)).is_err();
+        let harmless = Vec::from_iter(check.notes.iter().filter(has_no_badge).cloned());
+        badges.extend(harmless);
+        badges.retain(|badge| is_watched(&limits, &badge.service));
         let note = || {
             let services = format_count_with_noun(check.failed, "service");
             QueryResultCaveat::new("leads_left_out", format!("The last check for incidents failed for {services}."))
         };
-        Ok(Some(FirstLeadList { marks, findings: Vec::new(), notes: Vec::from_iter((check.failed > 0).then(note)) }))
+        Ok(Some(BadgeList { badges, findings: Vec::new(), notes: Vec::from_iter((check.failed > 0).then(note)) }))
     }
 }
 
-/// Returns one mark for each service with open incidents, sorted by service.
-fn mark_incidents(document: &FindingsDocument, present: impl Fn(&Finding) -> Finding) -> Vec<FirstLead> {
+/// Returns one badge for each service with open incidents, sorted by service.
+fn list_incident_badges(document: &FindingsDocument, present: impl Fn(&Finding) -> Finding) -> Vec<Badge> {
     let mut open = Vec::from_iter(document.list_incidents().filter(|it| it.finding.state == FindingState::Open));
-    open.sort_by_key(|it| (&it.finding.service, Reverse(it.finding.seen_ms), it.clues.rank.unwrap_or(usize::MAX)));
-    let to_mark = |incidents: &[&StoredFinding]| {
+    open.sort_by_key(|it| {
+        (&it.finding.service, Reverse(it.finding.seen_ms), it.detector_state.rank.unwrap_or(usize::MAX))
+    });
+    let to_badge = |incidents: &[&StoredFinding]| {
         let Finding { service, change, function, .. } = present(&incidents[0].finding);
         // Profiles do not show which of two faults has caused the other.
         let text = Vec::from_iter(incidents.iter().take(2).map(|it| present(&it.finding).summary)).join(" ");
-        FirstLead {
+        Badge {
             service,
             tenant: None,
-            kind: incidents[0].clues.mark.clone(),
+            kind: incidents[0].detector_state.badge.clone(),
             is_fault: true,
             harm: incidents.iter().find_map(|it| it.finding.harm),
             text,
@@ -60,5 +62,5 @@ fn mark_incidents(document: &FindingsDocument, present: impl Fn(&Finding) -> Fin
             function,
         }
     };
-    open.chunk_by(|left, right| left.finding.service == right.finding.service).map(to_mark).collect()
+    open.chunk_by(|left, right| left.finding.service == right.finding.service).map(to_badge).collect()
 }

@@ -1,4 +1,4 @@
-//! One turn of a sender at its queue, and the pause before the next one.
+//! One round in which a sender empties its queue, and the pause before the next one.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,10 +12,10 @@ use super::post::Failure;
 /// Maximum number of tenants whose documents one sender reads or writes concurrently.
 const TENANTS_AT_ONCE: usize = 16;
 
-/// What a sender has done in one turn.
+/// What a sender has done in one round.
 #[derive(Debug, Default)]
-pub(super) struct Turn {
-    /// The tenants that need another turn.
+pub(super) struct SendRound {
+    /// The tenants that need another round.
     pub(super) unfinished: BTreeSet<TenantId>,
     pub(super) pause: Duration,
     /// `None` if nothing was posted.
