@@ -26,7 +26,7 @@ pub struct QueueFull {
 #[derive(Debug)]
 pub struct Admission {
     running: FairSemaphore<Key>,
-    /// Each [`Turn`] holds a clone of this `Arc`, so its reference count shows whether any request is running.
+    /// Each [`AdmissionPermit`] holds a clone of this `Arc`, so its reference count shows whether any request is running.
     permits: Arc<()>,
     waiting: Mutex<WaitCounts>,
     waiting_max: usize,
@@ -42,8 +42,8 @@ struct TenantSlots {
 
 /// Allows one request to run. Dropping it frees the slot.
 #[derive(Debug)]
-pub struct Turn {
-    _turn: FairPermit<Key>,
+pub struct AdmissionPermit {
+    _permit: FairPermit<Key>,
     _own: Option<OwnedSemaphorePermit>,
     _counted: Arc<()>,
 }
@@ -88,7 +88,7 @@ impl Admission {
     }
 
     /// Waits until the request may run. `own_max` is the concurrency limit of these tenants, where 0 means no limit.
-    pub async fn enter(&self, tenants: &Key, own_max: usize) -> Result<Turn, QueueFull> {
+    pub async fn enter(&self, tenants: &Key, own_max: usize) -> Result<AdmissionPermit, QueueFull> {
         let own = self.tenant_semaphore(tenants, own_max);
         let mut wait_guard = None;
         let own = match own {
@@ -102,14 +102,17 @@ impl Admission {
                 }
             },
         };
-        if let Some(turn) = self.running.try_acquire() {
-            return Ok(Turn { _turn: turn, _own: own, _counted: Arc::clone(&self.permits) });
+        if let Some(permit) = self.running.try_acquire() {
+            return Ok(AdmissionPermit { _permit: permit, _own: own, _counted: Arc::clone(&self.permits) });
         }
         if wait_guard.is_none() {
             wait_guard = Some(self.join_queue(tenants)?);
         }
-        let permit =
-            Turn { _turn: self.running.acquire(tenants).await, _own: own, _counted: Arc::clone(&self.permits) };
+        let permit = AdmissionPermit {
+            _permit: self.running.acquire(tenants).await,
+            _own: own,
+            _counted: Arc::clone(&self.permits),
+        };
         drop(wait_guard);
         Ok(permit)
     }
@@ -121,14 +124,14 @@ impl Admission {
         }
         let mut own = self.own.lock();
         if own.len() > self.waiting_max && !own.contains_key(tenants) {
-            own.retain(|_, turns| turns.free.available_permits() < turns.max);
+            own.retain(|_, limit| limit.free.available_permits() < limit.max);
         }
         let fresh = || TenantSlots { max, free: Arc::new(Semaphore::new(max.min(Semaphore::MAX_PERMITS))) };
-        let turns = own.entry(tenants.clone()).or_insert_with(fresh);
-        if turns.max != max {
-            *turns = fresh();
+        let limit = own.entry(tenants.clone()).or_insert_with(fresh);
+        if limit.max != max {
+            *limit = fresh();
         }
-        Some(Arc::clone(&turns.free))
+        Some(Arc::clone(&limit.free))
     }
 
     fn join_queue<'a>(&'a self, tenants: &'a Key) -> Result<WaitGuard<'a>, QueueFull> {

@@ -36,15 +36,15 @@ impl SharedPart {
 
 /// A place in the order of a cache's uses.
 #[derive(Clone, Copy, Debug)]
-pub struct Moment(u64);
+pub struct UseTick(u64);
 
 /// Which values an insertion may evict. The least recently used go first.
 #[derive(Clone, Copy, Debug)]
-pub enum Evicts {
+pub enum EvictionScope {
     /// None.
     Nothing,
     /// Those that were not used after this moment, such as the start of a query.
-    UnusedSince(Moment),
+    UnusedSince(UseTick),
     /// Those that were not used for this long.
     IdleFor(Duration),
     /// Any. Those with reprieves go only if nothing else helps.
@@ -111,8 +111,8 @@ impl<K: Ord + Clone, V: CacheValue + ?Sized> Cache<K, V> {
     }
 
     /// Returns the moment before all later uses.
-    pub fn moment(&self) -> Moment {
-        Moment(self.uses)
+    pub fn moment(&self) -> UseTick {
+        UseTick(self.uses)
     }
 
     /// Tells the cache the monotonic time, by which it knows idle values.
@@ -141,7 +141,7 @@ impl<K: Ord + Clone, V: CacheValue + ?Sized> Cache<K, V> {
     }
 
     /// Stores a value in place of any other with its key. Returns false if there is no room for it.
-    pub fn insert(&mut self, key: &K, value: Arc<V>, evicts: Evicts, reprieves: u32) -> bool {
+    pub fn insert(&mut self, key: &K, value: Arc<V>, evicts: EvictionScope, reprieves: u32) -> bool {
         self.remove(key);
         // The reference that stays here keeps the new value from evicting itself.
         self.add(key, Arc::clone(&value), reprieves);
@@ -155,12 +155,12 @@ impl<K: Ord + Clone, V: CacheValue + ?Sized> Cache<K, V> {
 
     /// Evicts values until `bytes` more would fit, or until only those are left that a query holds.
     pub fn make_room(&mut self, bytes: usize) {
-        self.shrink_to(self.bytes_max.saturating_sub(bytes), Evicts::Anything);
+        self.shrink_to(self.bytes_max.saturating_sub(bytes), EvictionScope::Anything);
     }
 
     /// Evicts the values that were not used for this long.
     pub fn evict_idle(&mut self, idle: Duration) {
-        self.evict_down_to(0, Evicts::IdleFor(idle), Reprieves::Ignore);
+        self.evict_down_to(0, EvictionScope::IdleFor(idle), Reprieves::Ignore);
     }
 
     /// Removes values, even those that a query holds.
@@ -175,13 +175,13 @@ impl<K: Ord + Clone, V: CacheValue + ?Sized> Cache<K, V> {
         std::mem::take(&mut self.evicted)
     }
 
-    fn shrink_to(&mut self, bytes: usize, evicts: Evicts) -> bool {
+    fn shrink_to(&mut self, bytes: usize, evicts: EvictionScope) -> bool {
         self.evict_down_to(bytes, evicts, Reprieves::Grant)
-            || (matches!(evicts, Evicts::Anything) && self.evict_down_to(bytes, evicts, Reprieves::Ignore))
+            || (matches!(evicts, EvictionScope::Anything) && self.evict_down_to(bytes, evicts, Reprieves::Ignore))
     }
 
     /// Looks at each value at most once, from the least recently used on. Returns whether at most `bytes` are left.
-    fn evict_down_to(&mut self, bytes: usize, evicts: Evicts, reprieves: Reprieves) -> bool {
+    fn evict_down_to(&mut self, bytes: usize, evicts: EvictionScope, reprieves: Reprieves) -> bool {
         let began = self.uses;
         while self.bytes > bytes {
             let Some((&used, key)) = self.by_use.first_key_value().filter(|(used, _)| **used <= began) else {
@@ -190,10 +190,10 @@ impl<K: Ord + Clone, V: CacheValue + ?Sized> Cache<K, V> {
             let key = key.clone();
             let Some(entry) = self.entries.get_mut(&key) else { return false };
             let may_go = match evicts {
-                Evicts::Nothing => false,
-                Evicts::UnusedSince(Moment(moment)) => used <= moment,
-                Evicts::IdleFor(idle) => self.now.saturating_sub(entry.used_at) > idle,
-                Evicts::Anything => true,
+                EvictionScope::Nothing => false,
+                EvictionScope::UnusedSince(UseTick(moment)) => used <= moment,
+                EvictionScope::IdleFor(idle) => self.now.saturating_sub(entry.used_at) > idle,
+                EvictionScope::Anything => true,
             };
             if !may_go {
                 return false;
@@ -280,7 +280,7 @@ mod tests {
         }
     }
 
-    fn insert(cache: &mut Cache<char, Value>, key: char, evicts: Evicts) -> bool {
+    fn insert(cache: &mut Cache<char, Value>, key: char, evicts: EvictionScope) -> bool {
         cache.insert(&key, Arc::new(Value(Vec::new())), evicts, 0)
     }
 
@@ -291,18 +291,18 @@ mod tests {
     #[test]
     fn an_insertion_evicts_only_what_it_may() {
         let mut cache = Cache::new(2);
-        insert(&mut cache, 'a', Evicts::Nothing);
+        insert(&mut cache, 'a', EvictionScope::Nothing);
         let moment = cache.moment();
-        insert(&mut cache, 'b', Evicts::Nothing);
-        assert!(!insert(&mut cache, 'c', Evicts::Nothing));
-        assert_eq!(['c', 'd'].map(|key| insert(&mut cache, key, Evicts::UnusedSince(moment))), [true, false]);
-        assert!(!insert(&mut cache, 'd', Evicts::IdleFor(MINUTE)));
+        insert(&mut cache, 'b', EvictionScope::Nothing);
+        assert!(!insert(&mut cache, 'c', EvictionScope::Nothing));
+        assert_eq!(['c', 'd'].map(|key| insert(&mut cache, key, EvictionScope::UnusedSince(moment))), [true, false]);
+        assert!(!insert(&mut cache, 'd', EvictionScope::IdleFor(MINUTE)));
         cache.set_time(2 * MINUTE);
         cache.get(&'b');
-        assert_eq!(['d', 'e'].map(|key| insert(&mut cache, key, Evicts::IdleFor(MINUTE))), [true, false]);
+        assert_eq!(['d', 'e'].map(|key| insert(&mut cache, key, EvictionScope::IdleFor(MINUTE))), [true, false]);
         assert_eq!(keys(&cache), "bd");
         let _held = cache.get(&'b');
-        assert!(insert(&mut cache, 'e', Evicts::Anything) && insert(&mut cache, 'f', Evicts::Anything));
+        assert!(insert(&mut cache, 'e', EvictionScope::Anything) && insert(&mut cache, 'f', EvictionScope::Anything));
         assert_eq!((keys(&cache), cache.bytes()), ("bf".to_owned(), 2));
     }
 
@@ -311,7 +311,7 @@ mod tests {
         let mut cache = Cache::new(100);
         let part = Arc::new(0);
         for key in ['a', 'b', 'b'] {
-            cache.insert(&key, Arc::new(Value(vec![Arc::clone(&part)])), Evicts::Nothing, 0);
+            cache.insert(&key, Arc::new(Value(vec![Arc::clone(&part)])), EvictionScope::Nothing, 0);
         }
         let mut sizes = vec![cache.bytes()];
         for key in ['a', 'b'] {

@@ -14,7 +14,7 @@ mod upload_quota;
 pub mod broadcast;
 pub mod meter;
 
-pub use self::budget::{Budget, CoreUser};
+pub use self::budget::{Budget, CoreConsumer};
 pub use self::derived::{BlockThatMayLoseProfiles, DeletedProfiles, ProfileRemovalListener};
 pub use self::ingester::{
     AppendRequest, FlushedBlock, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterDiscoveryForDeletes,
@@ -27,7 +27,9 @@ pub use self::queries::{
     ProfileAbsenceQuery, ProfileQueryRunner, ProfileTotalsQuery, ProfileTotalsReader, QueryPriority,
     SeriesGroupAggregate, StacktraceMerger,
 };
-pub use self::query_executor::{Allowance, QuerierRequest, QueryExecutor, RequestOrigin, RequestWork, TenantAllowance};
+pub use self::query_executor::{
+    ExecutionLimits, QuerierRequest, QueryExecutor, RequestOrigin, RequestWork, TenantReadLimits,
+};
 pub use self::source_maps::{SourceMapLookupResult, SourceMaps};
 pub use self::store_gateway::{StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery};
 pub use self::upload_quota::UploadQuota;

@@ -60,25 +60,25 @@ impl RouteLimits {
         route.map_or(RouteKind::Instant, |route| (self.kind_of)(route.as_str()))
     }
 
-    /// Runs a request in its turn and within its deadline. The guard must have checked its tenant header.
+    /// Runs a request once the queue admits it, and within its deadline. The guard must have checked its tenant header.
     pub(crate) async fn run(&self, request: Request, next: Next) -> Response {
         match self.find_kind(&request) {
             RouteKind::Instant | RouteKind::Push | RouteKind::Query => next.run(request).await,
-            RouteKind::Short => Box::pin(run_in_turn(&self.short, SHORT_TIMEOUT, request, next)).await,
-            RouteKind::Long => Box::pin(run_in_turn(&self.long, LONG_TIMEOUT, request, next)).await,
+            RouteKind::Short => Box::pin(run_when_admitted(&self.short, SHORT_TIMEOUT, request, next)).await,
+            RouteKind::Long => Box::pin(run_when_admitted(&self.long, LONG_TIMEOUT, request, next)).await,
         }
     }
 }
 
-async fn run_in_turn(queue: &Admission, timeout: Duration, request: Request, next: Next) -> Response {
+async fn run_when_admitted(queue: &Admission, timeout: Duration, request: Request, next: Next) -> Response {
     let party = name_party(&request);
     let method = request.method().clone();
     let headers = request.headers().clone();
-    let in_turn = async {
-        let _turn = queue.enter(&party, RUNNING_PER_TENANT_MAX).await?;
+    let admitted = async {
+        let _permit = queue.enter(&party, RUNNING_PER_TENANT_MAX).await?;
         Ok(next.run(request).await)
     };
-    let error = match tokio::time::timeout(timeout, in_turn).await {
+    let error = match tokio::time::timeout(timeout, admitted).await {
         Ok(Ok(response)) => return response,
         Ok(Err(QueueFull { waiting, .. })) => StatusError::resource_exhausted(format!(
             "too many requests are waiting, {waiting} of them of this tenant: try again later"

@@ -22,7 +22,7 @@ mod report;
 mod route;
 mod shard_rates;
 mod request;
-mod turn;
+mod core_permit;
 mod workers;
 mod prepare;
 mod declarations;

@@ -9,11 +9,11 @@ use flamelake_model::{ErrorCode, StatusError};
 use flamelake_rpc::{MethodIdempotence, RequestContext, RequestMemoryAccount, RpcError, RpcRouter};
 use prost::Message as _;
 
+use crate::core_permit::share_permits;
 use crate::error::{DiscardReason, PushError};
 use crate::refusals::DiscardReport;
 use crate::report::PushReport;
 use crate::split::{OuterLabels, Sender};
-use crate::turn::share_turns;
 use crate::{Distributor, IncomingSeries, ProfileContent, PushBatch, UnvalidatedProfile, otlp};
 
 const PUSH: &str = "/push.v1.PusherService/Push";
@@ -55,7 +55,7 @@ pub fn register_push_methods(router: RpcRouter, distributor: Arc<Distributor>, b
         let distributor = Arc::clone(&distributor);
         router
             .with_otlp_method(path, move |context, request| {
-                share_turns(Box::pin(export(Arc::clone(&distributor), context, request)))
+                share_permits(Box::pin(export(Arc::clone(&distributor), context, request)))
             })
             .with_body_size_limit(path, body_bytes_max)
             .with_header_check(path, otlp::check_version)

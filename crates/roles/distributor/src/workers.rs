@@ -7,11 +7,11 @@ use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{StatusError, TenantId, label_name};
 use flamelake_runtime::spawn_blocking;
 
+use crate::core_permit::{CorePermit, PERMIT_BYTES};
 use crate::error::PushError;
 use crate::labels;
 use crate::prepare::{PrepareProgress, PreparedProfile, Preparer};
 use crate::request::{ProfileJob, Request};
-use crate::turn::{TURN_BYTES, Turn};
 
 /// A body that may be compressed counts as this many times its size.
 const PACKED_RATIO: u64 = 128;
@@ -76,24 +76,24 @@ impl Workers {
         self.run(&request.tenant, bytes, finish).await.map_err(PushError::Storage)?
     }
 
-    /// Runs `work`, which decodes `bytes` of uncompressed input, in a turn of `tenant`.
+    /// Runs `work`, which decodes `bytes` of uncompressed input, with a permit of `tenant`.
     ///
     /// Small work runs on the calling thread. No more threads decode than there are cores, and the process has one async thread more than
-    /// that, so connections are still served. Other work runs on a blocking thread, and keeps its turn even if the caller is cancelled.
+    /// that, so connections are still served. Other work runs on a blocking thread, and keeps its permit even if the caller is cancelled.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         tenant: &TenantId,
         bytes: u64,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, StatusError> {
-        let turn = Turn::take(&self.budget, tenant, bytes).await;
-        if bytes <= TURN_BYTES {
+        let permit = CorePermit::take(&self.budget, tenant, bytes).await;
+        if bytes <= PERMIT_BYTES {
             let result = work();
-            turn.pass_on();
+            permit.pass_on();
             return Ok(result);
         }
         let work = spawn_blocking(move || {
-            let _turn = turn;
+            let _permit = permit;
             work()
         });
         work.await.map_err(|error| {

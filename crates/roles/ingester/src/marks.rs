@@ -46,7 +46,7 @@ pub(crate) async fn acquire(
     };
     let is_open = || head.mark.state.lock().current.as_ref().is_some_and(|mark| mark.log_name() == Some(log));
     if !is_open() {
-        let _turn = head.mark.turn.lock().await;
+        let _guard = head.mark.commit_lock.lock().await;
         // Check again. While this push waited for the lock, another push may have added the catalog entry (mark) for this log.
         if !is_open() {
             // The commit below adds the catalog entry (mark) that directs queries to this log. It may take effect even if it reports a
@@ -72,10 +72,10 @@ pub(crate) async fn review(
     head: &TenantHead,
     open_log: impl FnOnce() -> Result<Option<String>, IngesterError>,
 ) -> Result<(), IngesterError> {
-    let _turn = head.mark.turn.lock().await;
+    let _guard = head.mark.commit_lock.lock().await;
     let state = shared.catalog.load_and_verify_last_commit(&head.tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: head.tenant.clone(), source })?;
-    // Get the name of the open write-ahead log only after locking `turn`. Otherwise a push could meanwhile add a catalog entry (mark) for a
+    // Get the name of the open write-ahead log only after locking `commit_lock`. Otherwise a push could meanwhile add a catalog entry (mark) for a
     // newer log, and the code below would remove that entry as obsolete.
     let open_log = open_log()?;
     open_log.iter().for_each(|log| note_move(shared, head, &state, log, false));

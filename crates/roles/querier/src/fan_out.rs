@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::{
-    Allowance, IngesterMembershipSnapshot, QueryIngesterLocator, StoreGatewayApi, StoreGatewayQuery,
+    ExecutionLimits, IngesterMembershipSnapshot, QueryIngesterLocator, StoreGatewayApi, StoreGatewayQuery,
 };
 use flamelake_catalog::{CatalogState, WriteAheadLogRange};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
@@ -89,9 +89,9 @@ impl FanOut {
         request: &RequestState,
         query: &Query,
         corrections: &CorrectionsByTenant,
-        allowance: &Allowance,
+        execution_limits: &ExecutionLimits,
     ) -> Result<PartialAnswer, StatusError> {
-        let Allowance { tenants, memory } = allowance;
+        let ExecutionLimits { tenants, memory } = execution_limits;
         let mut parts = Vec::new();
         for batch in tenants.chunks(TENANTS_CONCURRENT_MAX) {
             let queries = batch.iter().filter_map(|tenant| TenantQuery::new(tenant, query, request.shows_tenant));

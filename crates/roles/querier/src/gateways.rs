@@ -20,7 +20,7 @@ use futures::future::{BoxFuture, try_join_all};
 use parking_lot::Mutex;
 use tracing::{debug, warn};
 
-use self::traffic::Traffic;
+use self::traffic::GatewayCallStats;
 use crate::members::excluded_answer;
 use crate::merge::{await_and_charge, merge};
 
@@ -35,7 +35,7 @@ pub struct ShardedStoreGatewayClient {
     members: Arc<dyn StoreGatewayLocator>,
     partial: bool,
     clock: SharedClock,
-    traffic: Mutex<Traffic>,
+    traffic: Mutex<GatewayCallStats>,
 }
 
 /// The parts of a query that are the same in the calls to all store-gateways.
@@ -51,7 +51,7 @@ struct Request {
 struct Group {
     member: ClusterMemberClient<dyn StoreGatewayApi>,
     blocks: Vec<String>,
-    /// The estimated number of rows to read from these blocks. This number is already included in the load that [`Traffic`] records for the
+    /// The estimated number of rows to read from these blocks. This number is already included in the load that [`GatewayCallStats`] records for the
     /// store-gateway.
     expected_work: u64,
     /// The number of store-gateways among which the blocks were divided, including this one. They are queried concurrently.
@@ -98,7 +98,7 @@ impl ShardedStoreGatewayClient {
     /// Creates a client that distributes queries over `store_gateways`. If `allows_partial_results` is true, unreachable blocks are
     /// reported in the answer instead of failing the query.
     pub fn new(store_gateways: Arc<dyn StoreGatewayLocator>, allows_partial_results: bool, clock: SharedClock) -> Self {
-        let traffic = Mutex::new(Traffic::new(clock.monotonic()));
+        let traffic = Mutex::new(GatewayCallStats::new(clock.monotonic()));
         Self { members: store_gateways, partial: allows_partial_results, clock, traffic }
     }
 

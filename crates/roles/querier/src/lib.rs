@@ -25,7 +25,7 @@ mod members;
 mod gateways;
 mod failover;
 mod merge;
-mod silence;
+mod absence;
 mod error;
 mod metrics;
 

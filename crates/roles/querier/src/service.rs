@@ -26,6 +26,7 @@ use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
 
 use self::running::RunningRequest;
+use crate::absence::is_silent;
 use crate::config::QuerierConfig;
 use crate::failover::failover_timeout;
 use crate::fan_out::FanOut;
@@ -33,7 +34,6 @@ use crate::metering::RequestMeter;
 use crate::metrics::Metrics;
 use crate::plan::Catalog;
 use crate::request::RequestState;
-use crate::silence::is_silent;
 use crate::trie_cache::TrieCache;
 
 /// The dependencies of a [`Querier`].

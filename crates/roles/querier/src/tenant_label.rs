@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_api::roles::TenantAllowance;
+use flamelake_api::roles::TenantReadLimits;
 use flamelake_model::TenantId;
 use flamelake_model::label_name::TENANT_ID;
 use flamelake_model::process::tenant_fingerprint;
@@ -20,7 +20,7 @@ pub(crate) type CorrectionsByTenant = BTreeMap<TenantId, BTreeMap<String, StackF
 pub(crate) struct TenantQuery<'a> {
     pub(crate) tenant: &'a TenantId,
     pub(crate) query: Cow<'a, Query>,
-    /// See [`TenantAllowance::samples_max`].
+    /// See [`TenantReadLimits::samples_max`].
     pub(crate) samples_max: u64,
     asked: &'a Query,
     /// Whether the request may be for more than one tenant. If so, results that list labels include `__tenant_id__` even if the request does
@@ -30,10 +30,10 @@ pub(crate) struct TenantQuery<'a> {
 
 impl<'a> TenantQuery<'a> {
     /// Returns `None` if the whole range is older than the tenant allows.
-    pub(crate) fn new(allowance: &'a TenantAllowance, asked: &'a Query, has_neighbours: bool) -> Option<Self> {
+    pub(crate) fn new(execution_limits: &'a TenantReadLimits, asked: &'a Query, has_neighbours: bool) -> Option<Self> {
         let selector = &asked.selection.selector;
-        let tenant = &allowance.tenant;
-        let mut query = match allowance.oldest {
+        let tenant = &execution_limits.tenant;
+        let mut query = match execution_limits.oldest {
             Some(oldest) => Cow::Owned(asked.without_profiles_before(oldest)?),
             None => Cow::Borrowed(asked),
         };
@@ -70,7 +70,7 @@ impl<'a> TenantQuery<'a> {
         {
             coverage.group_by.remove(at);
         }
-        Some(Self { tenant, query, samples_max: allowance.samples_max, asked, has_neighbours })
+        Some(Self { tenant, query, samples_max: execution_limits.samples_max, asked, has_neighbours })
     }
 
     /// Adds to the query's stack filter the rules with which the tenant declares functions to be its own code or libraries.

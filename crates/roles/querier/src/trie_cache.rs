@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use flamelake_call_tree::top_k::{CallTrie, CallTrieHash, KnownTries, SumSet};
 use flamelake_model::{TenantId, TenantLives};
-use flamelake_runtime::cache::{Cache, CacheValue, Evicts};
+use flamelake_runtime::cache::{Cache, CacheValue, EvictionScope};
 use parking_lot::Mutex;
 
 /// The tenants of the query that received a trie, and the trie's hash.
@@ -49,7 +49,7 @@ impl TrieCache {
         for trie in new {
             let Some(bytes) = trie.bytes_charged_if_cacheable() else { continue };
             let received = Arc::new(ReceivedTrie { trie: Arc::clone(trie), bytes });
-            cache.insert(&(Arc::clone(&tenants), trie.id()), received, Evicts::UnusedSince(began), 0);
+            cache.insert(&(Arc::clone(&tenants), trie.id()), received, EvictionScope::UnusedSince(began), 0);
         }
         cache.take_evicted();
     }

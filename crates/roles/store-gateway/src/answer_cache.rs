@@ -85,7 +85,7 @@ struct CachedAnswer(PartialAnswer);
 
 impl CachedAnswer {
     fn new(mut answer: PartialAnswer) -> Self {
-        // Copy the call trees, so that the cached answer does not keep a reference to the query's `Demand`. That request can
+        // Copy the call trees, so that the cached answer does not keep a reference to the query's `TopKDemand`. That request can
         // refer to all call paths in the querier's cache, which could then not be freed.
         if let PartialResult::Sums(trees) = &mut answer.result {
             let own = std::mem::take(&mut **trees);

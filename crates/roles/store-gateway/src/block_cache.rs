@@ -26,7 +26,7 @@ type Key = (TenantId, Ulid);
 
 /// A part of the cache. Background queries have their own, so that they never evict what people use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Shelf {
+pub(crate) enum CacheTier {
     Main,
     Background,
 }
@@ -35,8 +35,8 @@ pub(crate) enum Shelf {
 #[derive(Clone)]
 pub(crate) struct BlockCache {
     bucket: Bucket,
-    /// In the order of [`Shelf`].
-    shelves: [OpenBlocks; 2],
+    /// In the order of [`CacheTier`].
+    tiers: [OpenBlocks; 2],
     metrics: Metrics,
 }
 
@@ -76,17 +76,17 @@ impl BlockCache {
     pub(crate) fn new(bucket: Bucket, bytes_max: u64, metrics: Metrics) -> Self {
         let background_bytes = bytes_max / BACKGROUND_SHARE;
         let main = OpenBlocks::new(bytes_max - background_bytes, None);
-        Self { bucket, shelves: [main, OpenBlocks::new(background_bytes, Some(BACKGROUND_IDLE_MAX))], metrics }
+        Self { bucket, tiers: [main, OpenBlocks::new(background_bytes, Some(BACKGROUND_IDLE_MAX))], metrics }
     }
 
     /// Returns the block, opening it if necessary. Concurrent callers share one open.
     pub(crate) async fn get(
         &self,
-        shelf: Shelf,
+        tier: CacheTier,
         tenant: &TenantId,
         ulid: Ulid,
     ) -> Result<Arc<BlockReader>, Arc<ReadError>> {
-        let OpenBlocks { readers, samples_bytes_max, block_bytes_max } = &self.shelves[shelf as usize];
+        let OpenBlocks { readers, samples_bytes_max, block_bytes_max } = &self.tiers[tier as usize];
         let open = async {
             self.metrics.blocks_opened.inc();
             let reader = BlockReader::open(self.bucket.clone(), tenant, ulid).await?;
@@ -96,14 +96,14 @@ impl BlockCache {
     }
 
     /// Updates the size that the cache has recorded for a block, after a read has loaded more of the block into memory.
-    pub(crate) async fn update_weight(&self, shelf: Shelf, tenant: &TenantId, ulid: Ulid, reader: Arc<BlockReader>) {
-        self.shelves[shelf as usize].readers.insert((tenant.clone(), ulid), reader).await;
+    pub(crate) async fn update_weight(&self, tier: CacheTier, tenant: &TenantId, ulid: Ulid, reader: Arc<BlockReader>) {
+        self.tiers[tier as usize].readers.insert((tenant.clone(), ulid), reader).await;
         self.settle().await;
     }
 
     /// Evicts all blocks of a tenant.
     pub(crate) async fn evict_tenant(&self, tenant: &TenantId) {
-        for OpenBlocks { readers, .. } in &self.shelves {
+        for OpenBlocks { readers, .. } in &self.tiers {
             for key in Vec::from_iter(readers.iter().map(|(key, _)| key).filter(|key| key.0 == *tenant)) {
                 readers.invalidate(&*key).await;
             }
@@ -113,21 +113,21 @@ impl BlockCache {
 
     async fn settle(&self) {
         // Enforce the size limit now. The cache would otherwise wait for 64 changes, and blocks are large.
-        for shelf in &self.shelves {
-            shelf.readers.run_pending_tasks().await;
+        for tier in &self.tiers {
+            tier.readers.run_pending_tasks().await;
         }
         self.metrics.cache_bytes.set(i64::try_from(self.bytes()).unwrap_or(i64::MAX));
     }
 
     /// The memory used by all cached blocks.
     pub(crate) fn bytes(&self) -> u64 {
-        self.shelves.iter().map(|shelf| shelf.readers.weighted_size().saturating_mul(WEIGHT_BYTES)).sum()
+        self.tiers.iter().map(|tier| tier.readers.weighted_size().saturating_mul(WEIGHT_BYTES)).sum()
     }
 
     /// Evicts an unreadable block, so that the next query sees it if it has been repaired.
     pub(crate) async fn evict(&self, tenant: &TenantId, ulid: Ulid) {
-        for shelf in &self.shelves {
-            shelf.readers.invalidate(&(tenant.clone(), ulid)).await;
+        for tier in &self.tiers {
+            tier.readers.invalidate(&(tenant.clone(), ulid)).await;
         }
     }
 }

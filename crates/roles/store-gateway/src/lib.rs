@@ -14,7 +14,7 @@ mod answer_cache;
 mod query;
 mod total;
 mod shares;
-mod turns;
+mod permits;
 mod warm_up;
 mod error;
 mod metrics;
@@ -22,6 +22,6 @@ mod rpc;
 
 pub use config::StoreGatewayConfig;
 pub use error::StoreGatewayError;
+pub use permits::MEMORY_PER_BLOCK_READ_BYTES;
 pub use rpc::{RemoteStoreGateway, StoreGatewayRpc, store_gateway_service};
 pub use service::{StoreGateway, StoreGatewayDeps};
-pub use turns::MEMORY_PER_BLOCK_READ_BYTES;

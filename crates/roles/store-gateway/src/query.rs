@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use flamelake_api::roles::{CoreUser, StoreGatewayQuery};
+use flamelake_api::roles::{CoreConsumer, StoreGatewayQuery};
 use flamelake_block::meta::{BlockMeta, PartitionMeta, Ulid};
 use flamelake_block::reader::{BlockReader, READ_AHEAD_BYTES_MAX};
 use flamelake_debuginfo::{PerQuerySymbolTableLookup, SymbolisedProfileSource};
@@ -20,7 +20,7 @@ use tokio::task::JoinSet;
 use tracing::{Instrument, warn};
 
 use crate::answer_cache::{AnswerCache, Subquery, cache_block_outline, choose_subqueries};
-use crate::block_cache::Shelf;
+use crate::block_cache::CacheTier;
 use crate::error::StoreGatewayError;
 use crate::shared::GatewayState;
 use crate::shares::split_by_work;
@@ -53,7 +53,7 @@ pub(crate) async fn query(
         tenant,
         query: Arc::new(query),
         exclude_missing,
-        shelf: if is_background { Shelf::Background } else { Shelf::Main },
+        tier: if is_background { CacheTier::Background } else { CacheTier::Main },
         job: JobId::unique(),
         sum: None,
     };
@@ -83,7 +83,7 @@ struct BlockRead {
     tenant: TenantId,
     query: Arc<Query>,
     exclude_missing: bool,
-    shelf: Shelf,
+    tier: CacheTier,
     job: JobId,
     /// If set, this builder adds up the samples of all blocks by stack, so that later queries of the same service can reuse the totals.
     /// Reading a block then returns a partial answer only for the rows that the builder could not take.
@@ -93,7 +93,7 @@ struct BlockRead {
 /// Answers the cacheable parts of the query, its *subqueries*, through the answer cache. Reads the remaining blocks directly.
 async fn read_with_cache(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAnswer, StatusError> {
     // The answers of a background query are not cached, so they need not be computed in parts.
-    if read.shelf == Shelf::Background {
+    if read.tier == CacheTier::Background {
         return Box::pin(read_concurrently(read, blocks)).await;
     }
     let subqueries = choose_subqueries(&read.context.cache, &read.names, blocks, &read.query).await?;
@@ -157,17 +157,20 @@ async fn read_concurrently(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAn
     let mut waiting = blocks.iter().copied().peekable();
     loop {
         while let Some(&block) = waiting.peek() {
-            let turns = &read.shared.turns;
-            let turn =
-                if tasks.is_empty() { Some(turns.take_first(&read.tenant).await) } else { turns.try_take_further() };
-            let Some(turn) = turn else { break };
+            let permits = &read.shared.permits;
+            let permit = if tasks.is_empty() {
+                Some(permits.take_first(&read.tenant).await)
+            } else {
+                permits.try_take_further()
+            };
+            let Some(permit) = permit else { break };
             waiting.next();
             let span = tracing::trace_span!(target: "flamelake::span", "read block", %block);
-            tasks.spawn(read.clone().execute_all(block).instrument(span).map(|done| (done, turn)));
+            tasks.spawn(read.clone().execute_all(block).instrument(span).map(|done| (done, permit)));
         }
         let Some(done) = tasks.join_next().await else { return Ok(total) };
-        // The turn is kept until the answer is merged, because that uses memory until then.
-        let (done, _turn) =
+        // The permit is kept until the answer is merged, because that uses memory until then.
+        let (done, _permit) =
             done.map_err(|error| StatusError::from_error_with_code(&StoreGatewayError::Worker(error)))?;
         match done? {
             BlockAnswer::Answer(parts) => total = total.add(parts).await?,
@@ -183,7 +186,7 @@ async fn read_sequentially(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAn
     let BlockRead { shared, tenant, query, .. } = read;
     let mut total = MergedAnswer::new(query, &read.context.memory);
     for &block in blocks {
-        let _turn = shared.turns.take_first(tenant).await;
+        let _permit = shared.permits.take_first(tenant).await;
         let mut next = Some(0);
         while let Some(first) = next.take() {
             let few = execute_block(read, block, |meta| next_partition_batch(meta, first)).await;
@@ -227,7 +230,7 @@ fn parse(shared: &GatewayState, request: &StoreGatewayQuery) -> Result<Vec<Ulid>
 
 impl BlockRead {
     /// Runs a part of the query in its turns on the CPU cores.
-    fn compute<F: Future>(&self, part: F) -> PermitGatedFuture<CoreUser, F> {
+    fn compute<F: Future>(&self, part: F) -> PermitGatedFuture<CoreConsumer, F> {
         self.shared.budget.compute(&self.tenant, part).part_of(self.job)
     }
 
@@ -275,8 +278,7 @@ async fn execute_block(
     select: impl FnOnce(&BlockMeta) -> Range<usize>,
 ) -> Result<(PartialAnswers, Option<usize>), ProfileSourceError> {
     let BlockRead { shared, tenant, query, sum, .. } = read;
-    let reader =
-        shared.cache.get(read.shelf, tenant, block).await.map_err(|error| ProfileSourceError::from(&*error))?;
+    let reader = shared.cache.get(read.tier, tenant, block).await.map_err(|error| ProfileSourceError::from(&*error))?;
     cache_block_outline(&read.context.cache, reader.meta());
     let before = reader.memory_bytes();
     let selected = select(reader.meta());
@@ -306,7 +308,7 @@ async fn execute_block(
     }
     // A reader caches the data that it has loaded, so update its size in the block cache.
     if reader.memory_bytes() != before {
-        shared.cache.update_weight(read.shelf, tenant, block, reader).await;
+        shared.cache.update_weight(read.tier, tenant, block, reader).await;
     }
     Ok((parts, rest))
 }

@@ -20,8 +20,8 @@ use crate::answer_cache::AnswerCache;
 use crate::block_cache::BlockCache;
 use crate::config::StoreGatewayConfig;
 use crate::metrics::Metrics;
+use crate::permits::BlockPermits;
 use crate::shared::GatewayState;
-use crate::turns::BlockTurns;
 use crate::{query, warm_up};
 
 /// Up to this size, `store-gateway.cache-bytes-max` is used mostly for open blocks. See [`size_block_cache`].
@@ -67,7 +67,7 @@ impl StoreGateway {
         let result_bytes = config.cache_bytes_max.0 - block_bytes;
         let answers = AnswerCache::new(result_bytes);
         let cache = BlockCache::new(deps.bucket, block_bytes, metrics.clone());
-        let turns = BlockTurns::new(config.blocks_concurrent_max, deps.memory, Arc::clone(&deps.clock));
+        let permits = BlockPermits::new(config.blocks_concurrent_max, deps.memory, Arc::clone(&deps.clock));
         let logged_damage = Mutex::default();
         let clock = deps.clock;
         let symboliser = deps.symboliser;
@@ -78,7 +78,7 @@ impl StoreGateway {
                 cache,
                 results: SharedQueryResultCache::new(result_bytes),
                 answers,
-                turns,
+                permits,
                 symboliser,
                 budget,
                 metrics,

@@ -14,7 +14,7 @@ use crate::answer_cache::AnswerCache;
 use crate::block_cache::BlockCache;
 use crate::config::StoreGatewayConfig;
 use crate::metrics::Metrics;
-use crate::turns::BlockTurns;
+use crate::permits::BlockPermits;
 
 /// Maximum number of damaged blocks that are remembered as logged. At this limit the set is cleared, so a block may be logged again.
 const LOGGED_DAMAGE_MAX: usize = 10_000;
@@ -27,7 +27,7 @@ pub(crate) struct GatewayState {
     pub(crate) results: SharedQueryResultCache,
     pub(crate) answers: AnswerCache,
     /// Limits the number of concurrent block reads.
-    pub(crate) turns: BlockTurns,
+    pub(crate) permits: BlockPermits,
     pub(crate) symboliser: Option<Symboliser>,
     pub(crate) budget: Budget,
     pub(crate) metrics: Metrics,

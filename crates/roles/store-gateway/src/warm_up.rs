@@ -8,7 +8,7 @@ use flamelake_model::TenantId;
 use futures::stream::{self, StreamExt};
 use tracing::debug;
 
-use crate::block_cache::Shelf;
+use crate::block_cache::CacheTier;
 use crate::shared::GatewayState;
 
 /// The number of blocks loaded concurrently. It is low so that queries are not slowed down.
@@ -48,12 +48,12 @@ async fn load(
     block: Ulid,
     bytes_max: u64,
 ) -> Result<Option<u64>, Arc<ReadError>> {
-    let reader = shared.cache.get(Shelf::Main, tenant, block).await?;
+    let reader = shared.cache.get(CacheTier::Main, tenant, block).await?;
     if shared.cache.bytes() + reader.estimate_index_bytes() as u64 > bytes_max {
         return Ok(None);
     }
     shared.budget.compute(tenant, reader.load_index()).await.map_err(Arc::new)?;
     let bytes = reader.memory_bytes() as u64;
-    shared.cache.update_weight(Shelf::Main, tenant, block, reader).await;
+    shared.cache.update_weight(CacheTier::Main, tenant, block, reader).await;
     Ok(Some(bytes))
 }

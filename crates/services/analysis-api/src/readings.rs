@@ -109,8 +109,12 @@ impl AnalysisApi {
             }
             None => too_old(input)?,
         };
-        let cut =
-            self.frontend.range_cut(request, (untyped.start, untyped.end), &untyped.label_selector, &untyped.group_by);
+        let cut = self.frontend.range_clamp(
+            request,
+            (untyped.start, untyped.end),
+            &untyped.label_selector,
+            &untyped.group_by,
+        );
         report.notes.splice(0..0, missing_data_notes(cut, &request.list_excluded()));
         report.stacks = untyped.filter.stacks;
         Ok(report)

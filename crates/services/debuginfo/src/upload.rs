@@ -252,7 +252,7 @@ impl DebugInfoUploads {
         listed: &StoredObjects,
         upload: PendingUpload,
     ) -> Result<(StoredTable, Bytes), StatusError> {
-        let _turn = self.conversions.acquire().await.map_err(|error| StatusError::internal(error.to_string()))?;
+        let _permit = self.conversions.acquire().await.map_err(|error| StatusError::internal(error.to_string()))?;
         let memory = RequestMemoryAccount::current();
         memory.reserve_bytes(usize::try_from(listed.bytes()).unwrap_or(usize::MAX))?;
         let file = self.store.read_file(tenant, id, listed).await?;

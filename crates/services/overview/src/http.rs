@@ -120,7 +120,7 @@ async fn badges(
     if let Some(request) = unjudged {
         let lives = api.frontend.list_tenant_lives(&request);
         let result = shared_badges.join(lives, request.shows_tenant, &selector, range, api.frontend.now().0.0);
-        // Only the request that searches takes a turn in the queue.
+        // Only the request that searches waits in the queue.
         let search = Box::pin(api.list_badges(&request, &selector, range, &**findings));
         let computed = result.get_or_try_init(|| api.frontend.run(&request, "marks", search)).await?.clone();
         badges = BadgeList::join([badges, computed.value]);

@@ -5,7 +5,7 @@
 
 mod http;
 mod overview;
-mod joint;
+mod batched;
 
 use flamelake_query_frontend::QueryFrontend;
 

@@ -114,7 +114,7 @@ impl Overviews {
         let selection = self.check_selection(request, selector, start, end).await?;
         let mut overview =
             ServiceOverviewResponse { from_ms: start, until_ms: end, ..ServiceOverviewResponse::default() };
-        overview.notes = missing_data_notes(self.frontend.range_cut(request, (start, end), selector, &[]), &[]);
+        overview.notes = missing_data_notes(self.frontend.range_clamp(request, (start, end), selector, &[]), &[]);
         let Some(selection) = selection else { return Ok(overview) };
         overview.service = service_of(&selection.selector).ok_or_else(|| {
             StatusError::invalid_argument(

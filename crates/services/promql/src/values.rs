@@ -80,7 +80,7 @@ pub(crate) struct Series {
 #[derive(Debug)]
 pub(crate) struct Vector {
     pub(crate) series: Vec<Series>,
-    _charge: Charge,
+    _charge: Reservation,
 }
 
 /// A sample: its time in Unix milliseconds and its value.
@@ -179,7 +179,7 @@ impl Vector {
 pub(crate) struct VectorBuilder<'a> {
     count: usize,
     budget: &'a Budget,
-    charge: Charge,
+    charge: Reservation,
     series: Vec<Series>,
     indices: HashMap<(Option<Arc<str>>, Labels), usize>,
 }
@@ -187,7 +187,7 @@ pub(crate) struct VectorBuilder<'a> {
 impl<'a> VectorBuilder<'a> {
     /// Creates a builder for series with `count` evaluation times.
     pub(crate) fn new(count: usize, budget: &'a Budget) -> Self {
-        let charge = Charge { amount: 0, held: Rc::clone(&budget.held) };
+        let charge = Reservation { amount: 0, held: Rc::clone(&budget.held) };
         Self { count, budget, charge, series: Vec::new(), indices: HashMap::new() }
     }
 
@@ -240,18 +240,18 @@ pub(crate) struct Budget {
 
 /// An amount of memory, counted in values, that is reserved in a query's budget. It is released on drop.
 #[derive(Debug)]
-pub(crate) struct Charge {
+pub(crate) struct Reservation {
     amount: usize,
     held: Rc<Cell<usize>>,
 }
 
-impl Drop for Charge {
+impl Drop for Reservation {
     fn drop(&mut self) {
         self.held.set(self.held.get() - self.amount);
     }
 }
 
-impl Charge {
+impl Reservation {
     /// Takes over the memory that `other` has reserved, so that both reservations are released together.
     fn join(&mut self, mut other: Self) {
         self.amount += std::mem::take(&mut other.amount);
@@ -265,11 +265,11 @@ impl Budget {
     }
 
     /// Reserves room for `amount` values, or fails with advice on narrowing the query.
-    pub(crate) fn charge(&self, amount: usize) -> Result<Charge, StatusError> {
+    pub(crate) fn charge(&self, amount: usize) -> Result<Reservation, StatusError> {
         self.check()?;
         check_sample_limit(self.held.get().saturating_add(amount), self.max)?;
         self.held.set(self.held.get() + amount);
-        Ok(Charge { amount, held: Rc::clone(&self.held) })
+        Ok(Reservation { amount, held: Rc::clone(&self.held) })
     }
 
     /// Counts newly created labels against [`LABEL_BYTES_MAX`].

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use flamelake_api::querier::v1;
 use flamelake_api::types::v1 as types;
 use flamelake_call_tree::flamegraph::FlameGraph;
-use flamelake_call_tree::top_k::{Demand, HeaviestCallTreeNodes, HeaviestFlameGraphNodes};
+use flamelake_call_tree::top_k::{HeaviestCallTreeNodes, HeaviestFlameGraphNodes, TopKDemand};
 use flamelake_call_tree::tree::{Tree, TreeView};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileType, StatusError, TimeRange, label_name};
@@ -186,7 +186,7 @@ impl PyroscopeApi {
         let Some(CheckedTree { selection, filter, .. }) = checked else {
             return ChargedTree::new(&request.memory, Tree::default(), max_nodes, copies).await;
         };
-        let sums = self.frontend.sum_set(request, selection, filter, Demand::default()).await?;
+        let sums = self.frontend.sum_set(request, selection, filter, TopKDemand::default()).await?;
         let charge = request.memory.reserve(sums.memory_bytes()).await;
         let (tree, charge) = run_blocking(move || (sums.into_merged_tree(), charge)).await?;
         drop(charge);

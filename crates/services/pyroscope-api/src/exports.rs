@@ -4,7 +4,7 @@ use std::convert::identity;
 use std::sync::Arc;
 
 use flamelake_api::google::v1 as pprof;
-use flamelake_call_tree::top_k::Treetop;
+use flamelake_call_tree::top_k::PartialTopK;
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_pprof::{FlameGraphCutoff, PprofBuilder};
 use flamelake_query_frontend::budget::{charge_profile_cut, charge_profile_response};
@@ -137,7 +137,7 @@ impl PyroscopeApi {
         &self,
         request: &Request,
         checked: CheckedPprof,
-        shown: Option<Arc<Treetop>>,
+        shown: Option<Arc<PartialTopK>>,
     ) -> Result<(Vec<u8>, MemoryReservation), StatusError> {
         let CheckedPprof { selection, filter, go_pgo, .. } = checked;
         let query = Query::new(selection, kind::Pprof { go_pgo, shown }).with_filter(filter);

@@ -86,7 +86,7 @@ fn stacktraces(router: RpcRouter, api: PyroscopeApi, answers: Arc<dyn Stacktrace
                 let selector = message.label_selector.clone();
                 let answer = answers.merge_stacktraces(context.tenants.as_slice(), message).await?;
                 // The query is a request of its own, because it may run in another task. So the notices of this one are made here.
-                api.frontend.range_cut(&request, range, &selector, &[]);
+                api.frontend.range_clamp(&request, range, &selector, &[]);
                 Ok(reply(&request, answer.map(FastEncodingStacktracesResponse)))
             }
         },

@@ -21,7 +21,7 @@ pub use self::range::Now;
 use crate::hourly_sums::HourlySums;
 use crate::limits::{QueryLimits, TenantLimits, name_tenant};
 use crate::notices::Notices;
-use crate::range_cut::RangeCut;
+use crate::range_clamp::RangeClamp;
 
 /// The maximum number of distinct names in `group_by`.
 const GROUP_BY_MAX: usize = 64;
@@ -223,7 +223,7 @@ impl Checker<'_> {
 
     /// Validates only the time range.
     pub fn range(&self, start: i64, end: i64) -> Result<Option<TimeRange>, StatusError> {
-        self.notices.record_cut(RangeCut::check_tenants(start, end, self.now.0, self.limits, self.tenants));
+        self.notices.record_cut(RangeClamp::check_tenants(start, end, self.now.0, self.limits, self.tenants));
         let asked = range::parse(TimestampMs(start), TimestampMs(end))?;
         for own in self.tenants {
             range::fit(asked, self.now, &own.limits, &HourlySums::default())

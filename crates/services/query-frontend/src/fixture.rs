@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{
-    Allowance, Budget, ProfileAbsenceQuery, QuerierRequest, QueryExecutor, RequestOrigin, RequestWork,
+    Budget, ExecutionLimits, ProfileAbsenceQuery, QuerierRequest, QueryExecutor, RequestOrigin, RequestWork,
 };
 use flamelake_config::Limits;
 use flamelake_model::hourly::HourlySumsBlock;
@@ -61,7 +61,7 @@ impl QueryExecutor for FixedResults {
 
 #[async_trait]
 impl QuerierRequest for FixedResults {
-    async fn run_in_turn(&self, _: &'static str, _: usize, work: RequestWork<'_>) -> Result<(), StatusError> {
+    async fn run_when_admitted(&self, _: &'static str, _: usize, work: RequestWork<'_>) -> Result<(), StatusError> {
         work.await
     }
 
@@ -69,7 +69,7 @@ impl QuerierRequest for FixedResults {
         Arc::new(self.clone())
     }
 
-    async fn execute(&self, query: &Query, _: &Allowance) -> Result<PartialAnswer, StatusError> {
+    async fn execute(&self, query: &Query, _: &ExecutionLimits) -> Result<PartialAnswer, StatusError> {
         Ok(self.0(query))
     }
 

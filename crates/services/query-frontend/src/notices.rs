@@ -12,7 +12,7 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use parking_lot::Mutex;
 
-use crate::range_cut::{self, RangeCut};
+use crate::range_clamp::{self, RangeClamp};
 
 /// The response header that has [the notices about the range](Notices::describe_range).
 const RANGE_CUT_HEADER: HeaderName = HeaderName::from_static("x-flamelake-range-cut");
@@ -27,7 +27,7 @@ pub struct Notices(Arc<Mutex<Recorded>>);
 
 #[derive(Debug, Default)]
 struct Recorded {
-    cut: Option<RangeCut>,
+    cut: Option<RangeClamp>,
     hourly_sums: Option<String>,
     /// Each query appends what it has left out, so an entry can occur several times.
     excluded: Vec<String>,
@@ -35,7 +35,7 @@ struct Recorded {
 
 impl Notices {
     /// If a request has several ranges, the first one that was cut is reported.
-    pub fn record_cut(&self, cut: Option<RangeCut>) {
+    pub fn record_cut(&self, cut: Option<RangeClamp>) {
         let known = &mut self.0.lock().cut;
         *known = known.take().or(cut);
     }
@@ -65,7 +65,7 @@ impl Notices {
     /// Says in one text how the range was cut, and how hourly sums affect it.
     pub fn describe_range(&self) -> Option<String> {
         let recorded = self.0.lock();
-        range_cut::join(recorded.cut.clone(), recorded.hourly_sums.clone())
+        range_clamp::join(recorded.cut.clone(), recorded.hourly_sums.clone())
     }
 
     /// Returns the response headers that report the notices about the range.
@@ -127,7 +127,7 @@ mod tests {
     fn the_header_belongs_to_its_request() {
         let now = 1000 * DAY_MS;
         let cut = |days| {
-            RangeCut::check(now - days * DAY_MS, now, TimestampMs(now), &QueryLimits::from_limits(&Limits::default()))
+            RangeClamp::check(now - days * DAY_MS, now, TimestampMs(now), &QueryLimits::from_limits(&Limits::default()))
         };
         let long = Notices::default();
         let short = Notices::default();

@@ -13,9 +13,9 @@ use flamelake_runtime::query_memory::QueryMemoryAccount;
 use futures::future::BoxFuture;
 
 use crate::QueryFrontend;
+use crate::batcher::BatcherHandle;
 use crate::coverage::CoverageInput;
 use crate::request::Request;
-use crate::waiting_room::Seat;
 
 /// The interval at which a waiting background query checks whether the querier is idle.
 const YIELD_PAUSE: Duration = Duration::from_millis(50);
@@ -88,10 +88,10 @@ impl QueryFrontend {
         }
     }
 
-    /// Runs a query of the detector that has the `seat`.
-    pub(crate) async fn execute_from_seat(
+    /// Runs a query of the detector that has the `batcher`.
+    pub(crate) async fn execute_in_batch(
         &self,
-        seat: &Seat,
+        batcher: &BatcherHandle,
         request: &Request,
         query: Query,
     ) -> Result<PartialResult, StatusError> {
@@ -99,10 +99,10 @@ impl QueryFrontend {
         if request.memory.should_minimise_memory_use() {
             return self.execute_for_check(&request.tenants[0], query, &request.memory).await;
         }
-        seat.ask(query).await
+        batcher.ask(query).await
     }
 
-    /// Runs a query of the check for incidents. It has a turn in the tenant's queue and a deadline of its own, and fails if its
+    /// Runs a query of the check for incidents. It waits in the tenant's queue, has a deadline of its own, and fails if its
     /// answer is incomplete.
     pub fn execute_for_check(
         &self,

@@ -7,10 +7,10 @@ use flamelake_model::TenantId;
 use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 
+use crate::batcher::BatcherHandle;
 use crate::check::Now;
 use crate::limits::RequestLimits;
 use crate::notices::Notices;
-use crate::waiting_room::Seat;
 
 /// One request, which may run any number of queries. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -32,7 +32,7 @@ pub struct Request {
     /// The account of the attempt that [`QueryFrontend::in_budget`](crate::QueryFrontend::in_budget) has started.
     pub memory: QueryMemoryAccount,
     /// If set, the queries run jointly with those of other services.
-    pub seat: Option<Arc<Seat>>,
+    pub batcher: Option<Arc<BatcherHandle>>,
     /// What an earlier request has learnt about the senders of the same profiles.
     pub senders: Option<Arc<KnownSenders>>,
 }

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flamelake_call_tree::table::FunctionTable;
-use flamelake_call_tree::top_k::{Demand, HeaviestCallTreeNodes, SumSet};
+use flamelake_call_tree::top_k::{HeaviestCallTreeNodes, SumSet, TopKDemand};
 use flamelake_model::function_selector::{FunctionRegex, FunctionSelector};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
 use flamelake_model::selector::MatchOp;
@@ -413,7 +413,7 @@ impl<'a> ResolvedSelection<'a> {
         let mut tree = WeightedCallTree::default();
         let mut charge = self.memory().reserve_nothing();
         for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
-            let trees = self.api.sum_set(self.request, selection, filter, Demand::default()).await?;
+            let trees = self.api.sum_set(self.request, selection, filter, TopKDemand::default()).await?;
             charge.resize_to_bytes(tree.memory_bytes() + trees.memory_bytes()).await;
             let part = run_blocking(move || trees.into_merged_tree()).await?;
             charge.resize_to_bytes(tree.memory_bytes() + 2 * part.memory_bytes()).await;
@@ -436,7 +436,7 @@ impl<'a> ResolvedSelection<'a> {
         let mut parts = Vec::new();
         let mut charge = self.memory().reserve_nothing();
         for WeightGroup { selection, filter, .. } in self.groups.clone() {
-            parts.push(self.api.sum_set(self.request, selection, filter, Demand::default()).await?);
+            parts.push(self.api.sum_set(self.request, selection, filter, TopKDemand::default()).await?);
             charge.resize_to_bytes(parts.iter().map(SumSet::current_memory_bytes).sum::<usize>()).await;
         }
         Ok((parts, charge))

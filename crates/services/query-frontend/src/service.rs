@@ -11,7 +11,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{Allowance, Budget, QueryExecutor, RequestOrigin};
+use flamelake_api::roles::{Budget, ExecutionLimits, QueryExecutor, RequestOrigin};
 use flamelake_config::{Limits, LimitsSource};
 use flamelake_model::selector::Selector;
 use flamelake_model::{PossiblyIncompleteAnswer, StatusError, TenantId, TenantLife, TimeRange, TimestampNs};
@@ -30,7 +30,7 @@ use crate::hourly_sums::HourlySums;
 use crate::limits::{QueryLimits, TenantLimits};
 use crate::metrics::Metrics;
 use crate::notices::Notices;
-use crate::range_cut;
+use crate::range_clamp;
 use crate::request::Request;
 
 /// The dependencies of a [`QueryFrontend`].
@@ -120,7 +120,7 @@ impl QueryFrontend {
             notices: Notices::default(),
             querier: self.executor().begin_request(tenants, origin),
             memory: QueryMemoryAccount::default(),
-            seat: None,
+            batcher: None,
             senders: None,
         }
     }
@@ -161,7 +161,7 @@ impl QueryFrontend {
     ) -> Result<PossiblyIncompleteAnswer<T>, StatusError> {
         let mut answer = None;
         let work = Box::pin(call.map_ok(|value| answer = Some(value)));
-        request.querier.run_in_turn(method, self.limits(request).concurrency, work).await?;
+        request.querier.run_when_admitted(method, self.limits(request).concurrency, work).await?;
         Ok(PossiblyIncompleteAnswer {
             value: answer.expect("a call that succeeds stores its answer"),
             excluded: request.list_excluded(),
@@ -206,12 +206,13 @@ impl QueryFrontend {
     /// The body of [`Self::execute`]. It has no type parameters, so it is compiled once instead of once per kind of result.
     #[boxed]
     pub(crate) async fn execute_any_kind(&self, request: &Request, query: Query) -> Result<PartialResult, StatusError> {
-        if let Some(seat) = &request.seat {
-            return Box::pin(self.execute_from_seat(seat, request, query)).await;
+        if let Some(batcher) = &request.batcher {
+            return Box::pin(self.execute_in_batch(batcher, request, query)).await;
         }
-        let tenants = request.list_allowances(&query.selection.selector);
-        let attempt =
-            async |memory| request.querier.execute(&query, &Allowance { tenants: Arc::clone(&tenants), memory }).await;
+        let tenants = request.list_read_limits(&query.selection.selector);
+        let attempt = async |memory| {
+            request.querier.execute(&query, &ExecutionLimits { tenants: Arc::clone(&tenants), memory }).await
+        };
         let answer = self.shared.budget.run_query(&request.memory, attempt).await?;
         self.report_sums(request, &query);
         if answer.stats.profiles == 0 {
@@ -255,7 +256,7 @@ impl QueryFrontend {
 
     /// Returns a notice for the user if the look-back limit, the retention or hourly sums noticeably change the result for a range. The
     /// notice is also recorded for a response header.
-    pub fn range_cut(
+    pub fn range_clamp(
         &self,
         request: &Request,
         range: (i64, i64),
@@ -269,7 +270,7 @@ impl QueryFrontend {
         request.notices.record_hourly_sums(sums.as_deref());
         let cut = request.find_cut(range.0, range.1);
         request.notices.record_cut(cut.clone());
-        range_cut::join(cut, sums)
+        range_clamp::join(cut, sums)
     }
 
     /// Counts a result with a limit on nodes that had to be cut from a whole tree.

@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
-use flamelake_api::roles::TenantAllowance;
+use flamelake_api::roles::TenantReadLimits;
 use flamelake_model::label_name::TENANT_ID;
 use flamelake_model::selector::Selector;
 
 use crate::limits::{RequestLimits, TenantLimits};
-use crate::range_cut::RangeCut;
+use crate::range_clamp::RangeClamp;
 use crate::request::Request;
 
 /// Maximum number of tenants that one query reads. The answer says if it leaves out further ones.
@@ -46,7 +46,7 @@ impl Request {
         texts.iter().map(|text| parse(text.as_ref())).collect()
     }
 
-    /// Returns the request that one of the tenants would make itself. It shares this request's turn, deadline and notices.
+    /// Returns the request that one of the tenants would make itself. It shares this request's permit, deadline and notices.
     pub fn of_tenant(&self, tenant: &str) -> Self {
         self.keep_tenants(|own| own.tenant.as_str() == tenant).showing_tenant(false)
     }
@@ -70,8 +70,8 @@ impl Request {
     }
 
     /// Says which tenants a query with this selector reads, and by which limits.
-    pub fn list_allowances(&self, selector: &Selector) -> Arc<[TenantAllowance]> {
-        let allow = |own: &TenantLimits| TenantAllowance {
+    pub fn list_read_limits(&self, selector: &Selector) -> Arc<[TenantReadLimits]> {
+        let allow = |own: &TenantLimits| TenantReadLimits {
             tenant: own.tenant.clone(),
             samples_max: own.limits.samples,
             oldest: own.limits.find_shorter_reach(&self.limits.widest).map(|age| self.began.before(age)),
@@ -85,8 +85,8 @@ impl Request {
     }
 
     /// Checks whether the limits of any tenant shorten a range.
-    pub fn find_cut(&self, start: i64, end: i64) -> Option<RangeCut> {
-        RangeCut::check_tenants(start, end, self.began.0, &self.limits.widest, self.shown_tenants())
+    pub fn find_cut(&self, start: i64, end: i64) -> Option<RangeClamp> {
+        RangeClamp::check_tenants(start, end, self.began.0, &self.limits.widest, self.shown_tenants())
     }
 
     fn list_read_tenants(&self, selector: &Selector) -> Vec<&TenantLimits> {
@@ -130,9 +130,9 @@ mod tests {
             Vec::from_iter((0..=TENANTS_MAX).map(|number| TenantId::parse(&format!("t{number:05}")).unwrap()));
         let api = api_with_results(Limits::default(), Query::empty_result);
         let request = api.begin_request(&tenants, false, Notices::default());
-        assert_eq!(request.list_allowances(&Selector::all().with_equal(TENANT_ID, "t10000")).len(), 1);
+        assert_eq!(request.list_read_limits(&Selector::all().with_equal(TENANT_ID, "t10000")).len(), 1);
         assert!(request.list_excluded().is_empty());
-        assert_eq!(request.list_allowances(&Selector::all()).len(), TENANTS_MAX);
+        assert_eq!(request.list_read_limits(&Selector::all()).len(), TENANTS_MAX);
         assert!(request.list_excluded()[0].starts_with("the tenants from t10000 on"));
     }
 }

@@ -1,9 +1,9 @@
 //! Schedules the evaluation of recording rules. A *window* is the time interval for which each rule produces one value.
 //!
 //! Each tenant that this process is responsible for has a task that evaluates its windows in order. The task stores each window's results
-//! before sending them. Empty windows are not stored, and [`silence`] skips the windows of a tenant without profiles.
+//! before sending them. Empty windows are not stored, and [`idle`] skips the windows of a tenant without profiles.
 
-mod silence;
+mod idle;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet};
 use tracing::{info, warn};
 
-use self::silence::Silence;
+use self::idle::IdleTenant;
 use crate::config::RecordingRulesConfig;
 use crate::evaluate::{Evaluator, RetryState};
 use crate::metrics::Metrics;
@@ -59,7 +59,7 @@ pub(crate) struct Ruler {
     evaluator: Evaluator,
     schedule: Schedule,
     interval: Duration,
-    turns: Semaphore,
+    permits: Semaphore,
     /// For each tenant, the end of the oldest time window whose results have not been sent, in Unix milliseconds. It may be in the future
     /// if the tenant is waiting for its next window. The metric for the evaluation lag is computed from it.
     unsent: Mutex<HashMap<TenantId, i64>>,
@@ -108,7 +108,7 @@ struct Progress {
     known_rules: Option<CachedRules>,
     /// Set while the tenant seems to have no profiles, because its newest time window had no results. Later windows then get a cheap check
     /// for profiles instead of a full evaluation.
-    silence: Option<Silence>,
+    idle: Option<IdleTenant>,
 }
 
 /// Why the recording rules could not be evaluated for a time window, or why their results could not be stored or sent.
@@ -146,7 +146,7 @@ impl Ruler {
             evaluator,
             schedule: Schedule::new(config.interval, config.delay, config.catch_up),
             interval: config.interval,
-            turns: Semaphore::new(WINDOWS_AT_ONCE),
+            permits: Semaphore::new(WINDOWS_AT_ONCE),
             unsent: Mutex::default(),
         }
     }
@@ -227,7 +227,7 @@ impl Ruler {
             None => self.resend_newest(tenant, progress.failures > 0).await?,
         };
         progress.delivered = Some(delivered.clone());
-        if let Some(pause) = self.skip_silence(tenant, progress).await {
+        if let Some(pause) = self.skip_idle_windows(tenant, progress).await {
             return Ok(pause);
         }
         let rules = self.rules(tenant, &delivered, progress).await?;
@@ -240,7 +240,7 @@ impl Ruler {
             self.unsent.lock().remove(tenant);
             // A tenant without rules has nothing to evaluate, so treat all time windows up to now as completed.
             let end_ms = self.schedule.newest_due_ms(self.now_ms()).max(delivered.end_ms.unwrap_or(i64::MIN));
-            progress.silence = Some(Silence::since(end_ms, &[]));
+            progress.idle = Some(IdleTenant::since(end_ms, &[]));
             return Ok(self.interval);
         };
         let (span, skipped_ms) = match self.schedule.next(delivered.end_ms, created_at_ms, self.now_ms()) {
@@ -258,7 +258,7 @@ impl Ruler {
         }
         let due: Vec<Rule> = rules.into_values().filter(|rule| rule.created_at_ms < span.end().0).collect();
         let window = {
-            let _turn = self.turns.acquire().await;
+            let _permit = self.permits.acquire().await;
             self.evaluator
                 .evaluate_window(tenant, due, span, &mut progress.retries)
                 .await?
@@ -267,12 +267,12 @@ impl Ruler {
         // A time window without results is normally not stored. Store it anyway if a recording rule was added to or removed from the
         // configuration. A rule from the configuration has no creation time, so only the newest stored window shows that the rule existed
         // before a restart. Without that record, the rule would not be evaluated for the windows that were missed during the downtime.
-        let silence = window.is_empty().then(|| Silence::since(window.end_ms, &window.rules));
-        if silence.is_some() && delivered.has_static_rules(window.rules.iter().map(|outcome| outcome.id.as_str())) {
+        let idle = window.is_empty().then(|| IdleTenant::since(window.end_ms, &window.rules));
+        if idle.is_some() && delivered.has_static_rules(window.rules.iter().map(|outcome| outcome.id.as_str())) {
             self.count(&window);
             progress.delivered =
                 Some(DeliveredWindow { end_ms: Some(window.end_ms), may_be_behind: false, ..delivered });
-            progress.silence = silence;
+            progress.idle = idle;
             return Ok(Duration::ZERO);
         }
         // From here on, this or another process may have stored the window's results. Forget the cached state, so that after an error the
@@ -288,7 +288,7 @@ impl Ruler {
         self.count(&window);
         self.send(tenant, &window).await?;
         progress.delivered = Some(DeliveredWindow::from_window(place, &window));
-        progress.silence = silence;
+        progress.idle = idle;
         Ok(Duration::ZERO)
     }
 

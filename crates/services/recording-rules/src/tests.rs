@@ -36,20 +36,20 @@ struct FakeQuerier {
     is_empty: AtomicBool,
     /// If set, queries whose selector contains `unsure` fail.
     is_unavailable: AtomicBool,
-    silence: idle::FakeSilence,
+    idle: idle::FakeAbsence,
 }
 
 #[async_trait]
 impl ProfileTotalsReader for FakeQuerier {
     async fn is_silent(&self, query: ProfileAbsenceQuery) -> bool {
-        self.silence.answer(query.is_confirmed, self.is_empty.load(Ordering::Relaxed))
+        self.idle.answer(query.is_confirmed, self.is_empty.load(Ordering::Relaxed))
     }
 
     async fn window_totals(
         &self,
         query: ProfileTotalsQuery,
     ) -> Result<flamelake_model::PossiblyIncompleteAnswer<Vec<SeriesGroupAggregate>>, StatusError> {
-        self.silence.queries.fetch_add(1, Ordering::Relaxed);
+        self.idle.queries.fetch_add(1, Ordering::Relaxed);
         let selector = query.selector.to_string();
         let has = |word: &str| selector.contains(&format!("\"{word}\""));
         if has("broken") || (has("unsure") && self.is_unavailable.load(Ordering::Relaxed)) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use flamelake_block::meta::{PartitionMeta, Ulid};
 use flamelake_model::TenantId;
-use flamelake_runtime::cache::{Cache, CacheValue, Evicts, SharedPart};
+use flamelake_runtime::cache::{Cache, CacheValue, EvictionScope, SharedPart};
 
 use crate::CatalogConfig;
 use crate::footprint::text_bytes;
@@ -93,7 +93,7 @@ impl PartitionListCache {
         };
         let list: PartitionList = parts.into_iter().map(summarise).collect();
         let cached = Arc::new(CachedList(Arc::clone(&list)));
-        if self.lists.insert(&(block, tenant.clone()), cached, Evicts::IdleFor(KEPT_FOR), 0) {
+        if self.lists.insert(&(block, tenant.clone()), cached, EvictionScope::IdleFor(KEPT_FOR), 0) {
             self.services.extend(list.iter().map(|part| Arc::clone(&part.service)));
         }
         self.drop_unused_services();

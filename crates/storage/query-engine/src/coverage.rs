@@ -193,7 +193,8 @@ impl Scan<'_> {
                     } else if self.needs_totals() {
                         let summary = if series == owner { row.summary } else { without_pushes(row.summary) };
                         self.totals.add(process, member, Piece { summary, total: row.total, group });
-                        self.found.has_states |= group.is_some() && partition.entries[series as usize].traits.is_gauge;
+                        self.found.has_states |=
+                            group.is_some() && partition.entries[series as usize].properties.is_gauge;
                     }
                 }
             }
@@ -228,7 +229,7 @@ impl Scan<'_> {
 
     fn add_rows(&mut self, pass: &mut Pass<'_>, series: u32, is_selected: bool, rows: &[ProfileRow]) {
         let Some(process) = pass.processes.find(series) else { return };
-        let traits = pass.partition.entries[series as usize].traits;
+        let properties = pass.partition.entries[series as usize].properties;
         let group = pass.group_of.get(series);
         let member = pass.processes.find_member(series);
         let needs_totals = is_selected && self.needs_totals();
@@ -243,10 +244,10 @@ impl Scan<'_> {
             if needs_totals {
                 // If both copies of a retried push were stored, it occurs twice in its first series. It then counts twice, because queries
                 // also add up its values twice.
-                let summary = hourly::summarise_pushes_in_row(row, traits.is_hourly);
+                let summary = hourly::summarise_pushes_in_row(row, properties.is_hourly);
                 let summary = if first == series { summary } else { without_pushes(summary) };
                 self.totals.add(process, member, Piece { summary, total: row.total, group });
-                self.found.has_states |= traits.is_gauge && group.is_some();
+                self.found.has_states |= properties.is_gauge && group.is_some();
             }
         }
     }

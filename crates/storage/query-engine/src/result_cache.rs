@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use flamelake_call_tree::top_k::CallTrie;
 use flamelake_model::TenantId;
-use flamelake_runtime::cache::{Cache, CacheValue, Evicts, Moment, SharedPart};
+use flamelake_runtime::cache::{Cache, CacheValue, EvictionScope, SharedPart, UseTick};
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -95,7 +95,7 @@ pub struct QueryCacheHandle {
 struct Access {
     cache: SharedQueryResultCache,
     tenant: TenantId,
-    began: Moment,
+    began: UseTick,
 }
 
 /// How often one query found the sum of a partition's samples in the cache. Lookups of other results are not counted.
@@ -178,14 +178,14 @@ impl QueryCacheHandle {
 
     /// Stores an intermediate result in place of any earlier one. Returns false if the cache has no room for it.
     pub fn try_insert<T: Keyed>(&self, key: &T::Key, value: &Arc<T>) -> bool {
-        self.find_access_for_results().is_some_and(|it| it.insert(key, value, Evicts::UnusedSince(it.began), 0))
+        self.find_access_for_results().is_some_and(|it| it.insert(key, value, EvictionScope::UnusedSince(it.began), 0))
     }
 
     /// Like [`Self::try_insert`], for a value that the same query will need for its next minute too. A background query stores it only
     /// where there is free room.
     pub fn try_insert_for_next_minute<T: Keyed>(&self, key: &T::Key, value: &Arc<T>) -> bool {
         match self.is_background {
-            true => self.access.as_ref().is_some_and(|access| access.insert(key, value, Evicts::Nothing, 0)),
+            true => self.access.as_ref().is_some_and(|access| access.insert(key, value, EvictionScope::Nothing, 0)),
             false => self.try_insert(key, value),
         }
     }
@@ -194,7 +194,7 @@ impl QueryCacheHandle {
     /// those of its own query. Returns false if the cache has no room for it.
     pub fn try_insert_long_lived<T: Keyed>(&self, key: &T::Key, value: &Arc<T>) -> bool {
         self.find_access_for_results()
-            .is_some_and(|access| access.insert(key, value, Evicts::Anything, FINAL_RESULT_REPRIEVES))
+            .is_some_and(|access| access.insert(key, value, EvictionScope::Anything, FINAL_RESULT_REPRIEVES))
     }
 
     /// Whether a value of this size is small enough to be cached at all.
@@ -221,7 +221,7 @@ impl Access {
         (CacheKey::from_inputs(key), TypeId::of::<T>(), self.tenant.clone())
     }
 
-    fn insert<T: Keyed>(&self, key: &T::Key, value: &Arc<T>, evicts: Evicts, reprieves: u32) -> bool {
+    fn insert<T: Keyed>(&self, key: &T::Key, value: &Arc<T>, evicts: EvictionScope, reprieves: u32) -> bool {
         let slot = self.find_slot::<T>(key);
         let trie_bytes: usize = value.list_tries().iter().map(|trie| trie.memory_bytes()).sum();
         self.can_hold(ENTRY_BYTES + value.own_bytes() + trie_bytes)

@@ -9,7 +9,7 @@ use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
 use flamelake_model::rows::SeriesLabelsAndTimeRange;
 use flamelake_model::sample_ids::{CorrelationIdMatcher, may_have_matching_samples};
 use flamelake_model::selector::Matcher;
-use flamelake_model::series_traits::ProfileTypeHash;
+use flamelake_model::series_properties::ProfileTypeHash;
 use flamelake_model::{TimestampNs, empty_profile, label_name};
 use flamelake_query_model::query::{Query, Reads, Selection, SumDetail, kind};
 use flamelake_runtime::yield_to_other_tasks;
@@ -159,11 +159,11 @@ impl<'a> SeriesFilter<'a> {
 
     /// Whether a series matches the query's profile type and time range. The selector is not tested.
     pub(crate) fn has_type_and_time(&self, entry: &SeriesLabelsAndTimeRange) -> bool {
-        let traits = entry.traits;
+        let properties = entry.properties;
         self.overlaps(entry.min_time, entry.max_time)
-            && self.type_hash.is_none_or(|hash| hash == traits.profile_type)
-            && (!traits.is_empty || self.sample_labels.is_some() && self.type_hash.is_some())
-            && (!traits.is_totals_only || self.stripped)
+            && self.type_hash.is_none_or(|hash| hash == properties.profile_type)
+            && (!properties.is_empty || self.sample_labels.is_some() && self.type_hash.is_some())
+            && (!properties.is_totals_only || self.stripped)
     }
 
     /// Whether a series satisfies every matcher of the selector, except those for which `is_ignored` returns true. The service is not
@@ -175,7 +175,7 @@ impl<'a> SeriesFilter<'a> {
     ) -> bool {
         let matchers = self.selection.selector.matchers().iter();
         matchers.filter(|matcher| matcher.name() != label_name::SERVICE_NAME && !is_ignored(matcher)).all(|matcher| {
-            match entry.traits.is_empty {
+            match entry.properties.is_empty {
                 true => may_have_matching_samples(matcher, &empty_profile::without_empty_profile_marker(&entry.labels)),
                 false => may_have_matching_samples(matcher, &entry.labels),
             }

@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use flamelake_call_tree::top_k::Treetop;
+use flamelake_call_tree::top_k::PartialTopK;
 use flamelake_symbols::SymbolSource;
 
 use crate::call_site::CallSite;
@@ -25,7 +25,7 @@ pub(crate) struct TruncatedStacks {
 }
 
 impl<'a> KeptCallPaths<'a> {
-    pub(crate) fn new(list: &'a Treetop) -> Self {
+    pub(crate) fn new(list: &'a PartialTopK) -> Self {
         let nodes = list.nodes().iter().zip(0..).skip(1);
         Self(nodes.map(|(node, at)| ((node.parent, list.function_names()[node.name as usize].as_str()), at)).collect())
     }

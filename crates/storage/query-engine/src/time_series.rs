@@ -155,19 +155,19 @@ impl<'a> Buckets<'a> {
     /// Adds profiles of one series, each with its value.
     fn add<'r>(&mut self, series: u32, profiles: impl IntoIterator<Item = (&'r ProfileRow, i64)>) {
         let Some(group) = self.group_of.get(series) else { return };
-        let SeriesLabelsAndTimeRange { labels, traits, .. } = &self.entries[series as usize];
+        let SeriesLabelsAndTimeRange { labels, properties, .. } = &self.entries[series as usize];
         let points = &mut self.points[group as usize];
-        let annotation = traits.has_sampling_rule.then(|| sampling_annotation(labels)).flatten();
+        let annotation = properties.has_sampling_rule.then(|| sampling_annotation(labels)).flatten();
         for (profile, value) in profiles {
             let Some(bucket) = self.grid.bucket(profile.time_ns) else { continue };
-            let is_new = !traits.is_gauge || *self.counted.entry((group, profile.id)).or_insert(series) == series;
-            let pushes = hourly::summarise_pushes_in_row(profile, traits.is_hourly).pushes;
+            let is_new = !properties.is_gauge || *self.counted.entry((group, profile.id)).or_insert(series) == series;
+            let pushes = hourly::summarise_pushes_in_row(profile, properties.is_hourly).pushes;
             points.add(bucket, value, u64::from(is_new) * pushes);
             if let Some(annotation) = &annotation {
                 points.annotate(bucket, annotation);
             }
             // The sum of an hour is not an example of a profile.
-            if self.exemplars && !traits.is_hourly {
+            if self.exemplars && !properties.is_hourly {
                 points.add_exemplar_candidate(bucket, profile, value, labels);
             }
         }

@@ -1,14 +1,14 @@
 //! Finds the k heaviest nodes of a sum of trees without merging the trees (docs/design/queries.md#a-flame-graph-costs-what-it-shows).
 //! The result is the same as that of [`Tree::truncated_view`]. Between processes, this is the threshold algorithm for distributed top-k (TPUT).
 //!
-//! Each server (*member*) sends a *treetop*: its own heaviest nodes, and an upper bound for all its other nodes. The *cut* is the smallest
+//! Each server (*member*) sends a *partial top-k list*: its own heaviest nodes, and an upper bound for all its other nodes. The *cut* is the smallest
 //! total that the flame graph shows. If the result is uncertain, the querier sends a new request (*demand*) for specific nodes.
 //!
 //! In this example, k = 2. Two members have the following totals below the root, and each first sends two nodes:
 //!
 //! ```text
 //! members have      A: a 50, b 30, c 9, d 2       B: a 40, c 25, b 8, d 1
-//! 1. treetop        A: a 50, b 30, others <= 9    B: a 40, c 25, others <= 8    SumSet::into_response
+//! 1. partial top-k  A: a 50, b 30, others <= 9    B: a 40, c 25, others <= 8    SumSet::into_response
 //! 2. lower bounds   a 90, b 30, c 25, so the cut is at least 30                 Search::take_heaviest
 //! 3. upper bounds   b <= 38 and c <= 34 can reach it; all others <= 17 cannot   Search::take_candidates
 //! 4. certain?       no: b and c are each known from one member only             Search::is_exact
@@ -29,7 +29,7 @@ mod common_paths;
 mod whole;
 mod queue;
 mod lazy_merge;
-mod treetop;
+mod partial_top_k;
 mod shown_nodes;
 mod global;
 
@@ -44,8 +44,8 @@ pub use self::function_fold::{SelfAndTotal, SelfAndTotalByNameId, SelfAndTotalCa
 pub use self::global::{
     HeaviestCallTreeNodes, HeaviestDiffNodes, HeaviestFlameGraphNodes, HeaviestNodesSearch, TopKSearchOutcome,
 };
+pub use self::partial_top_k::{PartialTopK, PartialTopKNode, SentSums, TopKDemand};
 pub use self::rows_of_trie::RowsOfTrie;
-pub use self::treetop::{Demand, SentSums, Treetop, TreetopNode};
 pub use self::trie_sum::TrieSum;
 pub use self::whole::{KnownTries, WholeSums};
 
@@ -60,12 +60,12 @@ pub struct SumSet {
     /// exceed the memory limit for unmerged trees.
     merged: Tree,
     /// The querier's request, which says which nodes must be included when these trees are sent to another process.
-    demand: Demand,
+    demand: TopKDemand,
 }
 
 impl SumSet {
     /// Creates an empty set of call trees. `requested_nodes` says which nodes the querier needs.
-    pub fn new(requested_nodes: Demand) -> Self {
+    pub fn new(requested_nodes: TopKDemand) -> Self {
         Self { demand: requested_nodes, ..Self::default() }
     }
 
@@ -134,7 +134,7 @@ impl SumSet {
     #[must_use]
     pub fn clone_referencing_cache_entry(
         &self,
-        requested_nodes: Demand,
+        requested_nodes: TopKDemand,
         cache_entry: &Arc<dyn Any + Send + Sync>,
     ) -> Self {
         let mut shared = Self { merged: self.merged.clone(), ..Self::new(requested_nodes) };

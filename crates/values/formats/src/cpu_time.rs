@@ -2,7 +2,7 @@
 //!
 //! A pprof body is not decoded at this point. `flamelake push` checks such files itself, and queries check the profiles of every format.
 
-use flamelake_model::cpu_claim::CpuClaim;
+use flamelake_model::reported_cpu_time::ReportedCpuTime;
 
 use crate::{DecodedRequestBody, ProfileContent};
 
@@ -12,7 +12,7 @@ pub(crate) fn warn_of_implausible_cpu_time(decoded: &mut DecodedRequestBody) {
     let warning = profiles.find_map(|profile| {
         let ProfileContent::Tables(tables) = &profile.content else { return None };
         let cpu_ns = tables.sum_values_of_type("cpu", "nanoseconds")?;
-        CpuClaim { cpu_ns, duration_ns: tables.duration_ns(), profiles: 1 }.warn_if_implausible()
+        ReportedCpuTime { cpu_ns, duration_ns: tables.duration_ns(), profiles: 1 }.warn_if_implausible()
     });
     decoded.warnings.extend(warning.map(|warning| format!("the profile was stored, but it {warning}")));
 }

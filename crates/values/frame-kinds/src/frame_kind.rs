@@ -10,7 +10,7 @@ use std::sync::{LazyLock, OnceLock};
 use regex_automata::meta::Regex;
 
 pub use self::table::FrameKind;
-pub(crate) use self::table::Sign;
+pub(crate) use self::table::MatchMode;
 use self::table::{Row, TABLE};
 
 /// The folder that a decoder puts before the binary of a frame that its sender has declared to be in the kernel.
@@ -18,13 +18,13 @@ pub const KERNEL_FOLDER: &str = "[kernel]/";
 
 /// These are the last variants of their enums.
 const KINDS: usize = FrameKind::GoParking as usize + 1;
-const SIGNS: usize = Sign::Program as usize + 1;
+const SIGNS: usize = MatchMode::Program as usize + 1;
 
 /// The rows of the table, by kind and sign.
 static CELLS: LazyLock<[[Cell; SIGNS]; KINDS]> = LazyLock::new(|| {
     let mut cells: [[Cell; SIGNS]; KINDS] = Default::default();
-    for Row { kind, sign, texts } in TABLE {
-        let cell = &mut cells[*kind as usize][*sign as usize];
+    for Row { kind, mode, texts } in TABLE {
+        let cell = &mut cells[*kind as usize][*mode as usize];
         cell.sorted = texts.to_vec();
         cell.sorted.sort_unstable();
         let count_below = |byte| cell.sorted.partition_point(|text| usize::from(text.as_bytes()[0]) < byte) as u16;
@@ -62,40 +62,40 @@ impl Cell {
 impl FrameKind {
     /// Whether the name of a function alone shows that it is of this kind.
     pub fn includes(self, function: &str) -> bool {
-        self.is_shown_by(Sign::NameStart, function)
-            || self.is_shown_by(Sign::NamePart, function)
-            || self.is_shown_by(Sign::NameEnd, function)
-            || self.is_shown_by(Sign::Function, function)
-            || self.is_shown_by(Sign::Pattern, function)
+        self.is_shown_by(MatchMode::NameStart, function)
+            || self.is_shown_by(MatchMode::NamePart, function)
+            || self.is_shown_by(MatchMode::NameEnd, function)
+            || self.is_shown_by(MatchMode::Function, function)
+            || self.is_shown_by(MatchMode::Pattern, function)
     }
 
     /// Whether the path or file name of a binary shows that its code is of this kind.
     pub fn includes_binary(self, binary: &str) -> bool {
         let file = &binary[memchr::memrchr2(b'/', b'\\', binary.as_bytes()).map_or(0, |slash| slash + 1)..];
         let program = file.trim_end_matches(|char: char| char.is_ascii_digit() || char == '.');
-        self.is_shown_by(Sign::BinaryPathStart, binary)
-            || self.is_shown_by(Sign::BinaryStart, file)
-            || self.is_shown_by(Sign::BinaryPart, file)
-            || self.is_shown_by(Sign::Program, program)
+        self.is_shown_by(MatchMode::BinaryPathStart, binary)
+            || self.is_shown_by(MatchMode::BinaryStart, file)
+            || self.is_shown_by(MatchMode::BinaryPart, file)
+            || self.is_shown_by(MatchMode::Program, program)
     }
 
     /// Lists the functions of this kind that the table has with their whole names.
     pub const fn functions(self) -> &'static [&'static str] {
-        self.texts(Sign::Function)
+        self.texts(MatchMode::Function)
     }
 
     /// Returns the regular expression that the table has for this kind, or an empty string.
     pub const fn pattern(self) -> &'static str {
-        match self.texts(Sign::Pattern) {
+        match self.texts(MatchMode::Pattern) {
             [pattern] => pattern,
             _ => "",
         }
     }
 
-    pub(crate) const fn texts(self, sign: Sign) -> &'static [&'static str] {
+    pub(crate) const fn texts(self, mode: MatchMode) -> &'static [&'static str] {
         let mut rows = TABLE;
         while let [row, rest @ ..] = rows {
-            if row.kind as usize == self as usize && row.sign as usize == sign as usize {
+            if row.kind as usize == self as usize && row.mode as usize == mode as usize {
                 return row.texts;
             }
             rows = rest;
@@ -103,25 +103,27 @@ impl FrameKind {
         &[]
     }
 
-    /// Whether `text`, the part of a frame that `sign` names, shows that the frame is of this kind.
+    /// Whether `text`, the part of a frame that `mode` names, shows that the frame is of this kind.
     #[inline(always)]
-    pub(crate) fn is_shown_by(self, sign: Sign, text: &str) -> bool {
-        let cell = &CELLS[self as usize][sign as usize];
+    pub(crate) fn is_shown_by(self, mode: MatchMode, text: &str) -> bool {
+        let cell = &CELLS[self as usize][mode as usize];
         if cell.sorted.is_empty() || text.is_empty() {
             return false;
         }
-        match sign {
-            Sign::Function => is_one_of_functions(text, &cell.sorted),
-            Sign::NameStart | Sign::PackageStart => cell.list_alike(text).any(|start| starts_with_path(text, start)),
-            Sign::BareMethodStart | Sign::PathStart | Sign::BinaryPathStart | Sign::BinaryStart => {
+        match mode {
+            MatchMode::Function => is_one_of_functions(text, &cell.sorted),
+            MatchMode::NameStart | MatchMode::PackageStart => {
+                cell.list_alike(text).any(|start| starts_with_path(text, start))
+            }
+            MatchMode::BareMethodStart | MatchMode::PathStart | MatchMode::BinaryPathStart | MatchMode::BinaryStart => {
                 cell.list_alike(text).any(|start| text.starts_with(start))
             }
-            Sign::NameEnd => cell.sorted.iter().any(|end| text.ends_with(end)),
-            Sign::NamePart | Sign::PathPart | Sign::InstallFolder | Sign::BinaryPart => {
+            MatchMode::NameEnd => cell.sorted.iter().any(|end| text.ends_with(end)),
+            MatchMode::NamePart | MatchMode::PathPart | MatchMode::InstallFolder | MatchMode::BinaryPart => {
                 cell.is_found_in(text, regex_syntax::escape)
             }
-            Sign::Pattern => cell.is_found_in(text, str::to_owned),
-            Sign::PackageRoot | Sign::PythonModule | Sign::RubyModule | Sign::Program => {
+            MatchMode::Pattern => cell.is_found_in(text, str::to_owned),
+            MatchMode::PackageRoot | MatchMode::PythonModule | MatchMode::RubyModule | MatchMode::Program => {
                 cell.list_alike(text).any(|known| known == text)
             }
         }
@@ -166,11 +168,11 @@ mod tests {
 
     #[test]
     fn each_row_is_the_only_one_of_its_kind_and_sign_and_finds_its_own_texts() {
-        for Row { kind, sign, texts } in TABLE {
-            assert_eq!(kind.texts(*sign), *texts, "{kind:?} by {sign:?}");
+        for Row { kind, mode, texts } in TABLE {
+            assert_eq!(kind.texts(*mode), *texts, "{kind:?} by {mode:?}");
             for text in *texts {
-                let is_found = kind.is_shown_by(*sign, text);
-                assert!(is_found || *sign == Sign::Pattern, "{text}");
+                let is_found = kind.is_shown_by(*mode, text);
+                assert!(is_found || *mode == MatchMode::Pattern, "{text}");
             }
         }
     }

@@ -11,7 +11,7 @@ use flamelake_frame_names::source_file::{
 
 pub use self::origin::{is_application_code, is_system_binary, origin_of};
 pub use self::unlisted::{CallRole, StackContext, UnlistedLibraries, organisation_of};
-use crate::frame_kind::{FrameKind, Sign};
+use crate::frame_kind::{FrameKind, MatchMode};
 
 /// The placeholder package for names that do not contain a package, such as C functions and raw addresses.
 pub const NO_PACKAGE: &str = "(no package)";
@@ -103,7 +103,7 @@ fn script_in(name: &str) -> Option<&str> {
 }
 
 fn folder_package(file: &str) -> &str {
-    const INSTALL_FOLDERS: &[&str] = FrameKind::Library.texts(Sign::InstallFolder);
+    const INSTALL_FOLDERS: &[&str] = FrameKind::Library.texts(MatchMode::InstallFolder);
     let installed = INSTALL_FOLDERS.iter().find_map(|folder| file.rsplit_once(folder));
     if let Some((_, inside)) = installed {
         // The name of a scoped npm package has two path segments, as in `@scope/name`.

@@ -1,6 +1,6 @@
 //! Profiles in columnar form, by series. Both blocks and ingester heads use this form. Queries, merges and block writers process it.
 
-use crate::series_traits::SeriesTraits;
+use crate::series_properties::SeriesProperties;
 use crate::{Labels, ProfileId, TimestampNs};
 
 /// One stored profile within one series. A pushed profile with several sample types has a row in a separate series for each type.
@@ -45,7 +45,7 @@ pub struct SeriesLabelsAndTimeRange {
     /// All labels of the series, including those that name its sample type and unit.
     pub labels: Labels,
     /// What follows from the labels.
-    pub traits: SeriesTraits,
+    pub properties: SeriesProperties,
     /// Time of the earliest profile.
     pub min_time: TimestampNs,
     /// Time of the latest profile.
@@ -55,7 +55,7 @@ pub struct SeriesLabelsAndTimeRange {
 impl SeriesLabelsAndTimeRange {
     /// Describes a series, and works out its traits.
     pub fn new(labels: Labels, min_time: TimestampNs, max_time: TimestampNs) -> Self {
-        Self { traits: SeriesTraits::from_labels(&labels), labels, min_time, max_time }
+        Self { properties: SeriesProperties::from_labels(&labels), labels, min_time, max_time }
     }
 }
 

@@ -20,7 +20,7 @@ pub type GroupByValues = Vec<Option<String>>;
 /// not tell how long it ran.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PoolMember {
-    /// The [number of the process](flamelake_model::series_traits::MachineProcess::number).
+    /// The [number of the process](flamelake_model::series_properties::MachineProcess::number).
     pub process: u64,
     /// All its pushes.
     pub summary: PushSummary,

@@ -114,7 +114,7 @@ impl Query {
         self.filter.stacks.as_ref()
     }
 
-    /// Changes the bytes up to which another process may answer with whole sums in place of a treetop. Only call trees have that limit.
+    /// Changes the bytes up to which another process may answer with whole sums in place of a partial top-k list. Only call trees have that limit.
     pub fn limit_whole_sums(&mut self, change: impl FnOnce(usize) -> usize) {
         if let Kind::CallTree(tree) = &mut self.kind
             && let Some(whole) = &mut tree.demand.whole

@@ -22,7 +22,7 @@ mod series;
 mod windows;
 mod weight_groups;
 mod sampling;
-mod twins;
+mod duplicates;
 mod hourly;
 mod cpu_caveats;
 
@@ -40,6 +40,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::cpu_caveats::note_cpu_time_from_wall_clock;
 use self::cpu_caveats::note_implausible_cpu_time;
+use self::duplicates::duplicates_note;
 pub use self::hourly::{HourlyProfileSum, HourlyProfileSumPlan};
 pub use self::machine::MachineUptime;
 use self::machine::find_sampled_time;
@@ -50,7 +51,6 @@ use self::sampling::{sampling_note, take_kept_share};
 use self::steady::list_steady_runs;
 pub use self::steps::TimeSteps;
 use self::tally::{GroupTally, ProcessTally};
-use self::twins::twins_note;
 pub use self::weight_groups::ProfileWeightGroup;
 use self::weight_groups::weigh_snapshots;
 pub use self::windows::{RateWindows, TimeBucketWeights, TimedValue};
@@ -450,7 +450,7 @@ impl ProfileAggregator {
         }
         if self.measure == AggregationMethod::Rate {
             notes.extend(sampling_note(&self.processes).or_else(|| self.note_short_profiles()));
-            notes.extend((self.rate_unit == "cores").then(|| twins_note(&self.processes)).flatten());
+            notes.extend((self.rate_unit == "cores").then(|| duplicates_note(&self.processes)).flatten());
         }
         if self.rate_unit == "cores" {
             notes.extend(note_implausible_cpu_time(&self.processes, self.rate_scale));

@@ -4,7 +4,7 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use bytes::{Buf as _, Bytes};
-use flamelake_call_tree::top_k::{Demand, SentSums, SumSet, Treetop};
+use flamelake_call_tree::top_k::{PartialTopK, SentSums, SumSet, TopKDemand};
 use flamelake_call_tree::tree::Tree;
 use flamelake_model::{ErrorCode, Label, Labels, ProfileId, StatusError, TimeRange, TimestampMs, TimestampNs};
 use flamelake_query_model::heatmap::HeatmapDotGroup;
@@ -141,11 +141,11 @@ fn decode_result(result: v1::PartialResult, asked: Kind) -> Result<PartialResult
         }
         kind::Result::Treetop(top) => {
             let mut sums = SumSet::default();
-            sums.add((&Treetop::try_from(top)?).into());
+            sums.add((&PartialTopK::try_from(top)?).into());
             PartialResult::Sums(Box::new(sums))
         }
         kind::Result::Trees(trees) => {
-            let demand = if let Kind::CallTree(tree) = asked { tree.demand } else { Demand::default() };
+            let demand = if let Kind::CallTree(tree) = asked { tree.demand } else { TopKDemand::default() };
             PartialResult::Sums(Box::new(decode_trees(trees, demand)?))
         }
         kind::Result::Table(table) => PartialResult::Table(table.try_into()?),

@@ -2,7 +2,7 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
-use flamelake_call_tree::top_k::{Demand, Treetop};
+use flamelake_call_tree::top_k::{PartialTopK, TopKDemand};
 use flamelake_model::StatusError;
 use flamelake_model::function_selector::FunctionRegex;
 use flamelake_query_model::heatmap::HeatmapDotKind;
@@ -82,8 +82,8 @@ pub(super) fn decode_kind(sent: Sent) -> Result<Kind, StatusError> {
             kind::Coverage { group_by, cell_ms: check_step(cell_ms)?, sample_labels, may_pool }.into()
         }
         Sent::Tree(sent::Tree { demand, whole }) => {
-            let demand = demand.map(Demand::try_from).transpose()?.unwrap_or_default();
-            kind::CallTree { demand: Demand { whole: whole.map(Into::into), ..demand } }.into()
+            let demand = demand.map(TopKDemand::try_from).transpose()?.unwrap_or_default();
+            kind::CallTree { demand: TopKDemand { whole: whole.map(Into::into), ..demand } }.into()
         }
         Sent::Table(table) => kind::Table::try_from(table)?.into(),
         Sent::FunctionSeries(sent::FunctionSeries { group_by, step_ms, functions }) => {
@@ -95,7 +95,7 @@ pub(super) fn decode_kind(sent: Sent) -> Result<Kind, StatusError> {
                 keep_locations,
                 aggregate_callees,
             });
-            let shown = shown.map(Treetop::try_from).transpose()?.map(Into::into);
+            let shown = shown.map(PartialTopK::try_from).transpose()?.map(Into::into);
             kind::Pprof { go_pgo, shown }.into()
         }
         Sent::Filtered(_) => return Err(invalid("a stack filter is not a kind of query")),

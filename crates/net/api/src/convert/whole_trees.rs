@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use flamelake_call_tree::top_k::{CallTrie, CallTrieHash, Demand, KnownTries, SumSet, TrieSum, WholeSums};
+use flamelake_call_tree::top_k::{CallTrie, CallTrieHash, KnownTries, SumSet, TopKDemand, TrieSum, WholeSums};
 use flamelake_model::varint::{VarintWriter, read_varint, unzigzag};
 use flamelake_model::{FastDivisorForMultiples, StatusError, greatest_common_divisor};
 
@@ -56,7 +56,7 @@ fn encode_tree(tree: &TrieSum, known: &KnownTries) -> v1::TrieValues {
 }
 
 /// Decodes the call trees that another server process has sent. `demand` says which tree nodes were requested from that process.
-pub(super) fn decode_trees(sent: partial_result::Trees, demand: Demand) -> Result<SumSet, StatusError> {
+pub(super) fn decode_trees(sent: partial_result::Trees, demand: TopKDemand) -> Result<SumSet, StatusError> {
     let known = demand.whole.as_ref().map(|whole| Arc::clone(&whole.known)).unwrap_or_default();
     let mut trees = SumSet::new(demand);
     for tree in sent.trees {

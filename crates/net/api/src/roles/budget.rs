@@ -10,7 +10,7 @@ use flamelake_runtime::query_memory::{QueryMemoryAccount, QueryMemoryBudget};
 
 /// Who waits for a core. Pushes come first, and among pushes or queries, tenants take turns.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum CoreUser {
+pub enum CoreConsumer {
     /// A push of this tenant.
     Push(TenantId),
     /// A query of this tenant.
@@ -20,14 +20,14 @@ pub enum CoreUser {
 /// The one pool of cores of a process, and the memory of its queries. Clones share them.
 #[derive(Clone, Debug)]
 pub struct Budget {
-    cores: FairSemaphore<CoreUser>,
+    cores: FairSemaphore<CoreConsumer>,
     memory: Arc<QueryMemoryBudget>,
 }
 
 impl Budget {
     /// Creates a budget with all cores that the process may use.
     pub fn new(memory: Arc<QueryMemoryBudget>) -> Self {
-        let is_push = |user: &CoreUser| matches!(user, CoreUser::Push(_));
+        let is_push = |user: &CoreConsumer| matches!(user, CoreConsumer::Push(_));
         Self { cores: FairSemaphore::with_urgent_keys(flamelake_runtime::usable_cpu_cores(), is_push), memory }
     }
 
@@ -42,13 +42,13 @@ impl Budget {
     }
 
     /// Waits until a push may be decoded. It never waits for a query.
-    pub async fn take_core_for_push(&self, tenant: &TenantId) -> FairPermit<CoreUser> {
-        self.cores.acquire(&CoreUser::Push(tenant.clone())).await
+    pub async fn take_core_for_push(&self, tenant: &TenantId) -> FairPermit<CoreConsumer> {
+        self.cores.acquire(&CoreConsumer::Push(tenant.clone())).await
     }
 
     /// Runs a part of a query on the cores that pushes leave. It holds a core only while it computes.
-    pub fn compute<F: Future>(&self, tenant: &TenantId, part: F) -> PermitGatedFuture<CoreUser, F> {
-        self.cores.run_with_permit(CoreUser::Query(tenant.clone()), part)
+    pub fn compute<F: Future>(&self, tenant: &TenantId, part: F) -> PermitGatedFuture<CoreConsumer, F> {
+        self.cores.run_with_permit(CoreConsumer::Query(tenant.clone()), part)
     }
 
     /// See [`QueryMemoryBudget::run_query_with_restarts`]. A query that never fits fails with `resource_exhausted`.

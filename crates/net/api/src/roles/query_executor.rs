@@ -1,4 +1,4 @@
-//! What the public query API needs from the querier: a turn in its queue, and the exact result of a query over all stored and recent rows.
+//! What the public query API needs from the querier: admission through its queue, and the exact result of a query over all stored and recent rows.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -28,16 +28,16 @@ pub enum RequestOrigin {
 
 /// What one query may use.
 #[derive(Clone, Debug, Default)]
-pub struct Allowance {
+pub struct ExecutionLimits {
     /// The tenants that it reads. They are among those of its request.
-    pub tenants: Arc<[TenantAllowance]>,
+    pub tenants: Arc<[TenantReadLimits]>,
     /// The account of its memory.
     pub memory: QueryMemoryAccount,
 }
 
 /// What a query may read of one tenant.
 #[derive(Clone, Debug)]
-pub struct TenantAllowance {
+pub struct TenantReadLimits {
     /// The tenant.
     pub tenant: TenantId,
     /// The samples that the query may cover in the tenant's blocks; 0 = no limit.
@@ -62,21 +62,21 @@ pub trait QueryExecutor: Send + Sync {
 /// One request in the querier. Its queries share the tenants, the deadline, the version of each catalog and the meter.
 #[async_trait]
 pub trait QuerierRequest: std::fmt::Debug + Send + Sync {
-    /// Waits for a turn in the queue and then runs `work`, both before the deadline. The time is recorded under `method`. At most
+    /// Waits for a permit in the queue and then runs `work`, both before the deadline. The time is recorded under `method`. At most
     /// `concurrency_max` requests of these tenants run at once; 0 = no limit. Dropping the future cancels the work.
-    async fn run_in_turn(
+    async fn run_when_admitted(
         &self,
         method: &'static str,
         concurrency_max: usize,
         work: RequestWork<'_>,
     ) -> Result<(), StatusError>;
 
-    /// Returns the same request for some of its tenants. It shares the turn, the deadline, the catalogs and the meter. With
+    /// Returns the same request for some of its tenants. It shares the permit, the deadline, the catalogs and the meter. With
     /// `shows_tenant`, its lists of labels have `__tenant_id__`.
     fn narrow(&self, tenants: Arc<[TenantId]>, shows_tenant: bool) -> Arc<dyn QuerierRequest>;
 
     /// Returns the merged result over the rows of the allowed tenants. Its statistics list the data that could not be read.
-    async fn execute(&self, query: &Query, allowance: &Allowance) -> Result<PartialAnswer, StatusError>;
+    async fn execute(&self, query: &Query, execution_limits: &ExecutionLimits) -> Result<PartialAnswer, StatusError>;
 
     /// Returns the tenants' blocks of hourly sums. The list is current for a range that begins at `start_ms`.
     async fn load_hourly_sums(&self, start_ms: i64) -> Result<Vec<Arc<dyn HourlySumsBlock>>, StatusError>;

@@ -6,7 +6,9 @@ use flamelake_api::flamelake::{ingester, query};
 use flamelake_api::roles::{IngesterQuery, WalFlushWatermark};
 use flamelake_api::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
 use flamelake_call_tree::table::{FunctionTable, PackedRows};
-use flamelake_call_tree::top_k::{CallTrieHash, Demand, KnownTries, SumSet, Treetop, TreetopNode, TrieSum, WholeSums};
+use flamelake_call_tree::top_k::{
+    CallTrieHash, KnownTries, PartialTopK, PartialTopKNode, SumSet, TopKDemand, TrieSum, WholeSums,
+};
 use flamelake_call_tree::tree::Tree;
 use flamelake_model::function_selector::{FunctionRegex, FunctionSelector};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
@@ -83,10 +85,10 @@ fn functions(functions: FunctionSelector) -> Query {
         .with_filter(filter())
 }
 
-fn treetop() -> Treetop {
-    let node = |parent, name, value, rest| TreetopNode { parent, name, value, rest };
+fn partial_top_k() -> PartialTopK {
+    let node = |parent, name, value, rest| PartialTopKNode { parent, name, value, rest };
     let nodes = vec![node(0, 0, 0, 30), node(0, 1, 60, 0), node(1, 0, 90, 120), node(0, 0, 30, 0)];
-    Treetop::new(vec!["a".to_owned(), "b".to_owned()], nodes, 30).unwrap()
+    PartialTopK::new(vec!["a".to_owned(), "b".to_owned()], nodes, 30).unwrap()
 }
 
 fn whole_trees() -> WholeSums {
@@ -108,23 +110,31 @@ fn queries() -> Vec<Query> {
         Query::new(selection(), kind::LabelValues { name: "pod".to_owned() }),
         Query::new(selection(), kind::LabelSets { names: vec!["a".to_owned()] }),
         Query::new(selection(), kind::CallTree::default()).with_filter(filter()),
-        Query::new(selection(), kind::CallTree { demand: Demand::for_first_round(5) }).with_filter(filter()),
+        Query::new(selection(), kind::CallTree { demand: TopKDemand::for_first_round(5) }).with_filter(filter()),
         Query::new(
             selection(),
             kind::CallTree {
-                demand: Demand { heaviest: 3, floor: 9, listed: Some(treetop().into()), whole: Some(whole_trees()) },
+                demand: TopKDemand {
+                    heaviest: 3,
+                    floor: 9,
+                    listed: Some(partial_top_k().into()),
+                    whole: Some(whole_trees()),
+                },
             },
         )
         .with_filter(filter()),
-        Query::new(selection(), kind::CallTree { demand: Demand { whole: Some(whole_trees()), ..Demand::default() } })
-            .with_filter(filter()),
+        Query::new(
+            selection(),
+            kind::CallTree { demand: TopKDemand { whole: Some(whole_trees()), ..TopKDemand::default() } },
+        )
+        .with_filter(filter()),
         table_query(false),
         table_query(true),
         Query::new(
             selection(),
             kind::Pprof {
                 go_pgo: Some(GoPgoOptions { keep_locations: 5, aggregate_callees: true }),
-                shown: Some(treetop().into()),
+                shown: Some(partial_top_k().into()),
             },
         ),
         Query::new(selection(), kind::Pprof::default()).with_filter(filter()),
@@ -343,9 +353,9 @@ fn answers_survive_in_pieces() {
 }
 
 #[test]
-fn a_treetop_survives() {
-    let sent = query::v1::Treetop::from(&treetop());
-    assert_eq!(Treetop::try_from(sent).unwrap(), treetop());
+fn a_partial_top_k_survives() {
+    let sent = query::v1::Treetop::from(&partial_top_k());
+    assert_eq!(PartialTopK::try_from(sent).unwrap(), partial_top_k());
 }
 
 #[test]
@@ -354,8 +364,10 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
     (0..100).for_each(|at| tree.add(["main", &format!("a_function_with_a_long_name_{at}")], 10 * (at + 1)));
     let source = TrieSum::from(&tree);
     let asking = |known: KnownTries| {
-        let demand =
-            Demand { whole: Some(WholeSums { known: known.into(), ..whole_trees() }), ..Demand::for_first_round(50) };
+        let demand = TopKDemand {
+            whole: Some(WholeSums { known: known.into(), ..whole_trees() }),
+            ..TopKDemand::for_first_round(50)
+        };
         Query::new(selection(), kind::CallTree { demand }).with_filter(filter())
     };
     let send = |asked: &Query, assembled_for: &Query| {
@@ -397,7 +409,7 @@ fn a_query_for_a_table_from_release_0_8_is_read_as_the_same_query() {
 fn a_querier_that_wants_all_nodes_and_no_sums_gets_a_plain_tree() {
     let mut tree = Tree::default();
     tree.add(["main", "work"], 3);
-    let mut sums = SumSet::new(Demand::default());
+    let mut sums = SumSet::new(TopKDemand::default());
     sums.add((&tree).into());
     let chunk = encode_answer_as_chunks(answer(Box::new(sums).into())).next().unwrap();
     let sent = query::v1::PartialResult::decode(chunk.data).unwrap().result;

@@ -11,7 +11,7 @@ use flamelake_block::meta::{BLOCK_VERSION_MAX, BlockMeta, WriteAheadLogRange};
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
-use flamelake_call_tree::top_k::{Demand, HeaviestCallTreeNodes, HeaviestNodesSearch as _, TopKSearchOutcome};
+use flamelake_call_tree::top_k::{HeaviestCallTreeNodes, HeaviestNodesSearch as _, TopKDemand, TopKSearchOutcome};
 use flamelake_catalog::{CatalogCommitOutcome, CatalogConfig, CatalogState, CatalogStore, Commit};
 use flamelake_compactor::{
     Compactor, CompactorConfig, CompactorDeps, MergeInputs, MergeOutcome, SingleCompactorOwnership, TenantOwnership,
@@ -478,7 +478,9 @@ fn queries() -> Vec<Query> {
         let selection = || selection(Some(kind), selector);
         for filter in &filters {
             all.push(Query::new(selection(), kind::CallTree::default()).with_filter(filter.clone()));
-            all.push(Query::new(selection(), kind::CallTree { demand: Demand::default() }).with_filter(filter.clone()));
+            all.push(
+                Query::new(selection(), kind::CallTree { demand: TopKDemand::default() }).with_filter(filter.clone()),
+            );
             all.push(
                 Query::new(selection(), kind::Table { is_by_service: false, functions: FunctionSelector::All })
                     .with_filter(filter.clone()),
@@ -520,7 +522,7 @@ fn text(result: PartialResult) -> Vec<String> {
     match result {
         PartialResult::Sums(sums) => {
             let stacks = sums.clone().into_merged_tree().folded_stacks();
-            let verdict = HeaviestCallTreeNodes::search_server_results([*sums], 3, &Demand::default());
+            let verdict = HeaviestCallTreeNodes::search_server_results([*sums], 3, &TopKDemand::default());
             let TopKSearchOutcome::Exact(top_k) = verdict else { panic!("{verdict:?}") };
             stacks
                 .into_iter()

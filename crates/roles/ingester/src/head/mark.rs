@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 pub(crate) struct TenantMark {
     /// Held while this ingester adds or removes its marks (the catalog entries that direct queries to it), so that two such commits never
     /// overlap.
-    pub(crate) turn: tokio::sync::Mutex<()>,
+    pub(crate) commit_lock: tokio::sync::Mutex<()>,
     pub(crate) state: Mutex<MarkState>,
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use flamelake_model::Labels;
 use flamelake_model::rows::ProfileRow;
-use flamelake_model::series_traits::SeriesTraits;
+use flamelake_model::series_properties::SeriesProperties;
 use flamelake_pprof::reader::ProtobufReader;
 use flamelake_query_engine::CacheKey;
 
@@ -161,7 +161,7 @@ impl SeriesNumber {
 pub(crate) struct SeriesHead {
     pub(crate) number: SeriesNumber,
     pub(crate) labels: Labels,
-    pub(crate) traits: SeriesTraits,
+    pub(crate) properties: SeriesProperties,
     pub(crate) chunks: Vec<Arc<Chunk>>,
     pub(crate) min_time_ns: i64,
     pub(crate) max_time_ns: i64,
@@ -173,7 +173,7 @@ impl SeriesHead {
     pub(crate) fn new(labels: Labels) -> Self {
         Self {
             number: SeriesNumber::new(&labels),
-            traits: SeriesTraits::from_labels(&labels),
+            properties: SeriesProperties::from_labels(&labels),
             labels,
             chunks: Vec::new(),
             min_time_ns: i64::MAX,

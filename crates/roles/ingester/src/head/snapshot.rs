@@ -280,8 +280,8 @@ impl JoinedSeries {
                     entry.max_time = entry.max_time.max(max_time);
                     places[std::mem::replace(&mut ends[at][1], place) as usize].next = Some(place);
                 } else {
-                    let (labels, traits) = (series.labels.clone(), series.traits);
-                    entries.push(SeriesLabelsAndTimeRange { labels, traits, min_time, max_time });
+                    let (labels, properties) = (series.labels.clone(), series.properties);
+                    entries.push(SeriesLabelsAndTimeRange { labels, properties, min_time, max_time });
                     ends.push([place; 2]);
                 }
             }

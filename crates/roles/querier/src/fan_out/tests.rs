@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use async_trait::async_trait;
 use flamelake_api::roles::{
     ClusterMemberClient, IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, QueryIngesterLocator,
-    StandaloneIngester, StoreGatewayQuery, TenantAllowance,
+    StandaloneIngester, StoreGatewayQuery, TenantReadLimits,
 };
 use flamelake_catalog::{CatalogState, Ulid};
 use flamelake_model::function_selector::FunctionRegex;
@@ -147,10 +147,10 @@ fn query(selector: &str, start: i64, end: i64) -> Query {
     )
 }
 
-fn allow(tenants: &str) -> Allowance {
-    let without_limits = |tenant| TenantAllowance { tenant, samples_max: 0, oldest: None };
+fn allow(tenants: &str) -> ExecutionLimits {
+    let without_limits = |tenant| TenantReadLimits { tenant, samples_max: 0, oldest: None };
     let tenants = TenantId::parse_list(tenants).unwrap().into_iter().map(without_limits).collect();
-    Allowance { tenants, ..Allowance::default() }
+    ExecutionLimits { tenants, ..ExecutionLimits::default() }
 }
 
 fn everything() -> Query {

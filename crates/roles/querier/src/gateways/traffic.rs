@@ -38,7 +38,7 @@ struct BlockUse {
 
 /// Statistics of one querier's recent calls to store-gateways. Times are on the monotonic clock, and work is measured in rows read.
 #[derive(Debug, Default)]
-pub(super) struct Traffic {
+pub(super) struct GatewayCallStats {
     blocks: BTreeMap<String, BlockUse>,
     work_by_gateway: BTreeMap<String, u64>,
     silent_until: BTreeMap<String, Duration>,
@@ -48,7 +48,7 @@ pub(super) struct Traffic {
     repeats_restored_at: Duration,
 }
 
-impl Traffic {
+impl GatewayCallStats {
     pub(super) fn new(now: Duration) -> Self {
         Self { halved_at: now, ..Self::default() }
     }
@@ -144,14 +144,14 @@ mod tests {
 
     use super::*;
 
-    fn assign(traffic: &mut Traffic, block: &str, now: Duration) -> String {
+    fn assign(traffic: &mut GatewayCallStats, block: &str, now: Duration) -> String {
         let candidates = ["a", "b"].map(|name| ClusterMemberClient { name: name.to_owned(), api: Arc::new(()) });
         traffic.assign(block, candidates.into(), now).unwrap().0.name
     }
 
     #[test]
     fn a_block_returns_to_its_owner_when_it_is_no_longer_popular() {
-        let mut traffic = Traffic::new(Duration::ZERO);
+        let mut traffic = GatewayCallStats::new(Duration::ZERO);
         let chosen: String = (0..18).map(|_| assign(&mut traffic, "0", Duration::ZERO)).collect();
         assert_eq!(chosen, "aaaaaaaaaaaaaaaabb");
         assert_eq!(assign(&mut traffic, "0", HALF_LIFE), "a");
@@ -159,7 +159,7 @@ mod tests {
 
     #[test]
     fn the_number_of_remembered_blocks_is_limited() {
-        let mut traffic = Traffic::new(Duration::ZERO);
+        let mut traffic = GatewayCallStats::new(Duration::ZERO);
         for block in 0..BLOCKS_MAX + 100 {
             assign(&mut traffic, &block.to_string(), Duration::ZERO);
             assert!(traffic.blocks.len() <= BLOCKS_MAX);

@@ -1,9 +1,9 @@
-//! Runs one request: its turn in the queue, its deadline, and its queries.
+//! Runs one request: its wait in the queue, its deadline, and its queries.
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{Allowance, QuerierRequest, RequestWork};
+use flamelake_api::roles::{ExecutionLimits, QuerierRequest, RequestWork};
 use flamelake_call_tree::top_k::WholeSums;
 use flamelake_model::hourly::HourlySumsBlock;
 use flamelake_model::{StatusError, TenantId};
@@ -28,7 +28,7 @@ impl std::fmt::Debug for RunningRequest {
 
 #[async_trait]
 impl QuerierRequest for RunningRequest {
-    async fn run_in_turn(
+    async fn run_when_admitted(
         &self,
         method: &'static str,
         concurrency_max: usize,
@@ -51,17 +51,17 @@ impl QuerierRequest for RunningRequest {
         Arc::new(Self { querier: self.querier.clone(), state })
     }
 
-    async fn execute(&self, query: &Query, allowance: &Allowance) -> Result<PartialAnswer, StatusError> {
+    async fn execute(&self, query: &Query, execution_limits: &ExecutionLimits) -> Result<PartialAnswer, StatusError> {
         let shared = &*self.querier.shared;
-        let corrections = self.querier.prepare_stack_filter(&allowance.tenants, query).await?;
+        let corrections = self.querier.prepare_stack_filter(&execution_limits.tenants, query).await?;
         // A query that is short of memory asks for plain trees, and merges them as they arrive.
-        let with_tries = if allowance.memory.should_minimise_memory_use() {
+        let with_tries = if execution_limits.memory.should_minimise_memory_use() {
             None
         } else {
-            self.with_known_tries(query, allowance.tenants.len())
+            self.with_known_tries(query, execution_limits.tenants.len())
         };
         let query = with_tries.as_ref().unwrap_or(query);
-        let answer = shared.fan_out.query(&self.state, query, &corrections, allowance).await?;
+        let answer = shared.fan_out.query(&self.state, query, &corrections, execution_limits).await?;
         if let PartialResult::Sums(sums) = &answer.result {
             shared.tries.insert_from(&self.state.tenants, sums);
         }
@@ -101,7 +101,7 @@ impl RunningRequest {
         let refuse = |QueueFull { waiting, waiting_max }| {
             StatusError::from_error_with_code(&QuerierError::TooManyQueries { waiting, waiting_max })
         };
-        let _turn = shared.admission.enter(&queue_key, concurrency_max).await.map_err(refuse)?;
+        let _permit = shared.admission.enter(&queue_key, concurrency_max).await.map_err(refuse)?;
         let started = shared.clock.monotonic();
         let result = work.await;
         if let Some(meter) = meter {

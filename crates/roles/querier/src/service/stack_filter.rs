@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_api::roles::{OwnCodeRuleStore, TenantAllowance};
+use flamelake_api::roles::{OwnCodeRuleStore, TenantReadLimits};
 use flamelake_model::{StatusError, label_name};
 use flamelake_query_model::query::Query;
 
@@ -22,14 +22,14 @@ impl Querier {
     /// the stack filter does not use this distinction.
     pub(super) async fn prepare_stack_filter(
         &self,
-        tenants: &[TenantAllowance],
+        tenants: &[TenantReadLimits],
         query: &Query,
     ) -> Result<CorrectionsByTenant, StatusError> {
         let needs_origins = query.stack_filter().is_some_and(|stacks| stacks.depends_on_code_origin());
         let mut corrections = CorrectionsByTenant::new();
         let Some(stored) = self.own_code.as_ref().filter(|_| needs_origins) else { return Ok(corrections) };
         let selector = &query.selection.selector;
-        for TenantAllowance { tenant, .. } in tenants {
+        for TenantReadLimits { tenant, .. } in tenants {
             let mut own = BTreeMap::clone(&*stored.corrections(tenant).await?);
             own.retain(|service, _| selector.may_match_series_with_label(label_name::SERVICE_NAME, service));
             corrections.insert(tenant.clone(), own);

@@ -13,7 +13,8 @@ use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
 use flamelake_call_tree::flamegraph::FlameGraph;
 use flamelake_call_tree::table::FunctionTable;
 use flamelake_call_tree::top_k::{
-    CallTrie, Demand, HeaviestCallTreeNodes, HeaviestNodesSearch as _, KnownTries, SumSet, TopKSearchOutcome, WholeSums,
+    CallTrie, HeaviestCallTreeNodes, HeaviestNodesSearch as _, KnownTries, SumSet, TopKDemand, TopKSearchOutcome,
+    WholeSums,
 };
 use flamelake_call_tree::tree::Tree;
 use flamelake_config::ByteSize;
@@ -184,7 +185,7 @@ impl World {
     async fn check_flame_graph(&mut self, selection: &Selection, filter: &SampleFilter) {
         let whole = Query::new(selection.clone(), kind::CallTree::default()).with_filter(filter.clone());
         let expected = Tree::try_from(self.query_without_cache(&whole).await).unwrap();
-        let mut demand = Demand::for_first_round(MAX_NODES);
+        let mut demand = TopKDemand::for_first_round(MAX_NODES);
         for _ in 0..3 {
             let known = Arc::new(KnownTries::from_tries(self.known_tries.clone()));
             demand.whole = Some(WholeSums { bytes_max: self.fleet.offer_bytes, known });

@@ -466,9 +466,9 @@ async fn with_little_memory_left_fewer_blocks_are_read_at_once() {
     let world = World::new(&[1, 2, 3, 4].map(|number| block(number, SMALL, true))).await;
     let (_, query) = queries((0, 360)).into_iter().find(|(_, query)| matches!(query.kind, Kind::CallTree(_))).unwrap();
     let (whole, at_once) = world.run_query(&world.gateway(StoreGatewayConfig::default()), &query).await;
-    for (used_mib, turns) in [(50, 1), (130, 2), (190, 4), (250, 4)] {
+    for (used_mib, permits) in [(50, 1), (130, 2), (190, 4), (250, 4)] {
         let memory = MemoryPressure::with_limit_and_usage_probe(200 << 20, move || Some(used_mib << 20));
         let (answer, cost) = world.run_query(&world.gateway_with(StoreGatewayConfig::default(), memory), &query).await;
-        assert_eq!((stacks(&answer), cost.rounds), (stacks(&whole), turns * at_once.rounds), "{used_mib} MiB used");
+        assert_eq!((stacks(&answer), cost.rounds), (stacks(&whole), permits * at_once.rounds), "{used_mib} MiB used");
     }
 }

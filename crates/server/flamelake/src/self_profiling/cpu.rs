@@ -26,7 +26,7 @@ const NOT_UNWOUND: [&str; 4] = ["libc.so", "libgcc", "pthread", "vdso"];
 #[derive(Debug)]
 pub(crate) struct CpuProfiler {
     clock: SharedClock,
-    turn: Mutex<()>,
+    recording: Mutex<()>,
     requests: Semaphore,
     /// Notifies continuous profiling that a request is waiting.
     request_waiting: Notify,
@@ -35,10 +35,10 @@ pub(crate) struct CpuProfiler {
 
 impl CpuProfiler {
     pub(crate) fn new(clock: SharedClock) -> Self {
-        let turn = Mutex::new(());
+        let recording = Mutex::new(());
         let requests = Semaphore::new(REQUESTS_MAX);
         let request_waiting = Notify::new();
-        Self { clock, turn, requests, request_waiting, symbols: Arc::default() }
+        Self { clock, recording, requests, request_waiting, symbols: Arc::default() }
     }
 
     /// Takes a CPU profile for a request, and returns it as gzipped pprof. If continuous self-profiling is recording, that recording ends
@@ -49,14 +49,14 @@ impl CpuProfiler {
             return Err(StatusError::resource_exhausted(message));
         };
         self.request_waiting.notify_one();
-        let _turn = self.turn.lock().await;
+        let _guard = self.recording.lock().await;
         Ok(self.sample(self.clock.sleep(time)).await?.bytes)
     }
 
     /// Records one CPU profile for continuous self-profiling. The recording lasts for `time`, or until an operator requests a CPU profile.
     /// Returns `None` if there were no samples.
     pub(super) async fn slice(&self, time: Duration) -> Result<Option<Vec<u8>>, StatusError> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.recording.lock().await;
         let until = async {
             tokio::select! {
                 () = self.clock.sleep(time) => {}

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use flamelake_comparison::compare::StablePaths;
 use flamelake_model::{TenantId, TenantLife};
 use flamelake_query_frontend::check::FunctionSeriesInput;
-use flamelake_runtime::cache::{Cache, CacheValue, Evicts};
+use flamelake_runtime::cache::{Cache, CacheValue, EvictionScope};
 use parking_lot::Mutex;
 
 /// The memory of an entry besides its paths.
@@ -77,7 +77,7 @@ impl KeptPaths {
         let bytes = ENTRY_BYTES + 2 * subject.text_bytes() + paths.memory_bytes();
         let mut cache = self.0.lock();
         if bytes <= cache.bytes_max() {
-            cache.insert(subject, Arc::new(Entry { paths: Mutex::new(paths), bytes }), Evicts::Anything, 0);
+            cache.insert(subject, Arc::new(Entry { paths: Mutex::new(paths), bytes }), EvictionScope::Anything, 0);
         }
         cache.take_evicted();
     }

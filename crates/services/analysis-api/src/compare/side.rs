@@ -114,7 +114,7 @@ impl<'a> SideReader<'a> {
             side.reading = Some(total).filter(|total| total.profiles > 0);
         }
         let whole = ranges.first().zip(ranges.last()).map_or((0, 0), |(first, last)| (first.start, last.end));
-        let cut = api.range_cut(request, whole, &side.selector.to_string(), &[]);
+        let cut = api.range_clamp(request, whole, &side.selector.to_string(), &[]);
         side.notes.splice(0..0, missing_data_notes(cut, &[]));
         Ok(side)
     }

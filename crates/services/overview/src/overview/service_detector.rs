@@ -13,8 +13,8 @@ use flamelake_detection::incident::recovery::{RECOVERY_WINDOW_MS, RecoveryTest};
 use flamelake_detection::overview::Badge;
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, StatusError, TenantId, TimeRange, TimestampMs, label_name};
+use flamelake_query_frontend::batcher::BatcherHandle;
 use flamelake_query_frontend::request::Request;
-use flamelake_query_frontend::waiting_room::Seat;
 use flamelake_query_model::query::{Query, Selection, kind};
 use flamelake_runtime::boxed;
 
@@ -24,7 +24,7 @@ use super::incident::write_finding;
 use super::records::{Reading, Records};
 use super::source::{KindProfiles, KnownKind};
 use crate::Overviews;
-use crate::joint::JointQueries;
+use crate::batched::BatchedQueries;
 
 /// One minute of one tenant.
 #[derive(Debug)]
@@ -34,14 +34,14 @@ pub struct TenantMinute<'a> {
     until_ms: i64,
     /// All services read up to this time, so that their queries can be joined.
     now_ms: i64,
-    queries: JointQueries,
+    queries: BatchedQueries,
 }
 
 /// One minute of a service that is judged together with others. Their queries wait for those of this one until it is dropped.
 #[derive(Debug)]
 pub struct ServiceMinute<'a> {
     minute: &'a TenantMinute<'a>,
-    seat: Arc<Seat>,
+    batcher: Arc<BatcherHandle>,
 }
 
 /// Judges one service minute by minute, and keeps what it has read.
@@ -82,13 +82,13 @@ impl<'a> TenantMinute<'a> {
             tenant,
             until_ms,
             now_ms: api.frontend.now().0.0,
-            queries: JointQueries::new(&api.frontend, tenant),
+            queries: BatchedQueries::new(&api.frontend, tenant),
         }
     }
 
     /// Adds a service to the next batch.
     pub fn add_service(&'a self) -> ServiceMinute<'a> {
-        ServiceMinute { minute: self, seat: self.queries.add_seat() }
+        ServiceMinute { minute: self, batcher: self.queries.add_handle() }
     }
 
     /// Runs the queries of the services that were added, until all of them are dropped.
@@ -126,7 +126,7 @@ impl<'a> TenantMinute<'a> {
 impl ServiceMinute<'_> {
     fn begin_request(&self) -> Request {
         let TenantMinute { api, tenant, .. } = self.minute;
-        Request { seat: Some(Arc::clone(&self.seat)), ..api.frontend.begin_background_request(tenant) }
+        Request { batcher: Some(Arc::clone(&self.batcher)), ..api.frontend.begin_background_request(tenant) }
     }
 }
 

@@ -72,7 +72,7 @@ impl Overviews {
             }
         }
         report.notes.extend(missing_data_notes(
-            self.frontend.range_cut(request, range, selector, &[]),
+            self.frontend.range_clamp(request, range, selector, &[]),
             &request.list_excluded(),
         ));
         Ok(report)

@@ -202,7 +202,8 @@ impl QueryFrontend {
             ProfileTypeListEntry { name, unit: sample_unit_of(&types[0]), profile_types: types, measure }
         };
         let kinds = group_equivalent_profile_types(&stored.ids()).into_iter().map(row).collect();
-        let notes = missing_data_notes(self.range_cut(request, (start, end), selector, &[]), &request.list_excluded());
+        let notes =
+            missing_data_notes(self.range_clamp(request, (start, end), selector, &[]), &request.list_excluded());
         Ok(ProfileTypeListResponse { kinds, notes })
     }
 
@@ -295,7 +296,7 @@ pub fn presumed_type(name: &str) -> Result<ProfileType, StatusError> {
     parsed.map_err(|error| StatusError::from_error_with_code(&error))
 }
 
-/// Builds the notes that warn the user about missing data. `cut` is the notice that the query's range was [shortened](QueryFrontend::range_cut),
+/// Builds the notes that warn the user about missing data. `cut` is the notice that the query's range was [shortened](QueryFrontend::range_clamp),
 /// and `excluded` lists the data that could not be read.
 pub fn missing_data_notes(cut: Option<String>, excluded: &[String]) -> Vec<QueryResultCaveat> {
     let cut = cut.map(|cut| QueryResultCaveat::new("range_cut", cut));

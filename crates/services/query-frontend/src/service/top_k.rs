@@ -4,7 +4,7 @@
 //! Each round is a separate query, and the answer comes from the last round alone. So ingesters and store-gateways keep no state between
 //! rounds, and it does no harm if rows are flushed to blocks in between.
 
-use flamelake_call_tree::top_k::{Demand, HeaviestCallTreeNodes, HeaviestNodesSearch, SumSet, TopKSearchOutcome};
+use flamelake_call_tree::top_k::{HeaviestCallTreeNodes, HeaviestNodesSearch, SumSet, TopKDemand, TopKSearchOutcome};
 use flamelake_model::StatusError;
 use flamelake_query_model::query::{Query, SampleFilter, Selection, kind};
 use flamelake_rpc::large_answers::run_blocking;
@@ -46,7 +46,7 @@ impl QueryFrontend {
         if request.memory.should_minimise_memory_use() {
             return Ok(None);
         }
-        let mut demand = Demand::for_first_round(max_nodes);
+        let mut demand = TopKDemand::for_first_round(max_nodes);
         for _ in 0..ROUNDS_MAX {
             let mut sum_sets = Vec::new();
             let mut charges = Vec::new();
@@ -95,14 +95,16 @@ impl QueryFrontend {
         &self,
         request: &Request,
         part: &(Selection, SampleFilter, i64),
-        demand: &Demand,
+        demand: &TopKDemand,
         max_nodes: usize,
     ) -> Result<(SumSet, MemoryReservation), StatusError> {
         // Ingesters and store-gateways send only the nodes whose value is at least `demand.floor`. That threshold refers to weighted
         // values, but they compare it with plain sums. So divide it by the weight.
         let (selection, filter, weight) = part.clone();
-        let demand =
-            Demand { floor: if demand.floor == i64::MAX { i64::MAX } else { demand.floor / weight }, ..demand.clone() };
+        let demand = TopKDemand {
+            floor: if demand.floor == i64::MAX { i64::MAX } else { demand.floor / weight },
+            ..demand.clone()
+        };
         let answer = self.sum_set(request, selection, filter, demand).await?;
         let charge =
             request.memory.reserve(answer.memory_bytes() + answer.estimate_top_k_search_bytes(max_nodes)).await;
@@ -115,7 +117,7 @@ impl QueryFrontend {
         request: &Request,
         selection: Selection,
         filter: SampleFilter,
-        demand: Demand,
+        demand: TopKDemand,
     ) -> Result<SumSet, StatusError> {
         let query = Query::new(selection, kind::CallTree { demand }).with_filter(filter);
         self.execute(request, query).await.map(|sums: Box<SumSet>| *sums)

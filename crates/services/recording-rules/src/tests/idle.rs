@@ -10,7 +10,7 @@ async fn stored_windows(world: &World) -> usize {
 fn silent_world() -> World {
     let world = World::new(RecordingRulesConfig::default());
     world.profiles.is_empty.store(true, Ordering::Relaxed);
-    world.profiles.silence.is_silent.store(true, Ordering::Relaxed);
+    world.profiles.idle.is_silent.store(true, Ordering::Relaxed);
     world
 }
 
@@ -38,11 +38,11 @@ async fn a_silent_tenant_is_not_queried_and_has_its_next_value_on_time() {
     rules.upsert(&tenant("a"), rule("m", "some")).await.unwrap();
     let _task = run(&rules);
     world.pass(MINUTE * 32).await;
-    let silence = &world.profiles.silence;
-    assert_eq!((silence.queries.load(Ordering::Relaxed), silence.confirmations.load(Ordering::Relaxed)), (1, 2));
+    let idle = &world.profiles.idle;
+    assert_eq!((idle.queries.load(Ordering::Relaxed), idle.confirmations.load(Ordering::Relaxed)), (1, 2));
     assert_eq!(stored_windows(&world).await, 0);
     world.profiles.is_empty.store(false, Ordering::Relaxed);
-    silence.is_silent.store(false, Ordering::Relaxed);
+    idle.is_silent.store(false, Ordering::Relaxed);
     world.pass(MINUTE).await;
     assert_eq!(times(&world.receiver.of("m")), [start + 32 * 60_000]);
 }
@@ -85,7 +85,7 @@ async fn a_rule_of_the_configuration_is_stored_once_and_so_catches_up_after_down
 
 /// The fake querier's responses to checks for an idle tenant, and counts of the calls that it received.
 #[derive(Debug, Default)]
-pub(super) struct FakeSilence {
+pub(super) struct FakeAbsence {
     /// The response based on a cached catalog, which may be outdated. A confirmed check also requires that the tenant
     /// has no profiles.
     is_silent: AtomicBool,
@@ -93,7 +93,7 @@ pub(super) struct FakeSilence {
     pub(super) queries: AtomicI64,
 }
 
-impl FakeSilence {
+impl FakeAbsence {
     pub(super) fn answer(&self, is_confirmed: bool, is_empty: bool) -> bool {
         self.confirmations.fetch_add(i64::from(is_confirmed), Ordering::Relaxed);
         self.is_silent.load(Ordering::Relaxed) && (is_empty || !is_confirmed)

@@ -10,7 +10,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use flamelake_runtime::cache::{Cache, CacheValue, Evicts};
+use flamelake_runtime::cache::{Cache, CacheValue, EvictionScope};
 use parking_lot::Mutex;
 
 use super::samples::{Piece, Samples, sample_bytes};
@@ -107,7 +107,7 @@ impl PieceCache {
             return;
         }
         let samples = Samples { stacks: stacks.to_vec(), values: values.to_vec(), ..Samples::default() };
-        cache.insert(&(origin, rows.start), Arc::new(CachedRows { rows, samples }), Evicts::Nothing, 0);
+        cache.insert(&(origin, rows.start), Arc::new(CachedRows { rows, samples }), EvictionScope::Nothing, 0);
     }
 
     /// See [`Cache::make_room`].

@@ -7,7 +7,7 @@ use flamelake_model::process::{
     POOL_WEIGHT_LABEL_MULTIPLIER, POOLED_PROCESSES_WEIGHT_LABEL, SampleLabelNamesByService,
 };
 use flamelake_model::sender::SenderKind;
-use flamelake_model::series_traits::{MachineProcess, SeriesTraits, ThreadLabels};
+use flamelake_model::series_properties::{MachineProcess, SeriesProperties, ThreadLabels};
 use flamelake_model::{Label, Labels, LabelsBuilder, label_name};
 use foldhash::fast::RandomState;
 
@@ -85,7 +85,7 @@ impl<'a> Processes<'a> {
             if pools.of_series.get(series).is_some() || !filter.has_type_and_time(entry) {
                 continue;
             }
-            if let Some(member) = find_poolable(&entry.traits, filter).filter(|_| is_selected) {
+            if let Some(member) = find_poolable(&entry.properties, filter).filter(|_| is_selected) {
                 let pool = *machine_pools.entry(member.profiler).or_insert_with(|| processes.add_machine_pool(series));
                 processes.join_machine_pool(series, pool);
                 continue;
@@ -134,7 +134,7 @@ impl<'a> Processes<'a> {
         self.of_series.set(series, process);
         self.selected.push(series);
         let sender = &mut self.list[process as usize].sender;
-        *sender = self.partition.entries[series as usize].traits.sender.max(*sender);
+        *sender = self.partition.entries[series as usize].properties.sender.max(*sender);
     }
 
     pub(super) fn find(&self, series: u32) -> Option<u32> {
@@ -143,7 +143,7 @@ impl<'a> Processes<'a> {
 
     /// Returns the number that the process of a series has within a pool of machines. `None` if it is in no such pool.
     pub(super) fn find_member(&self, series: u32) -> Option<u64> {
-        let member = self.partition.entries[series as usize].traits.unweighted_process?;
+        let member = self.partition.entries[series as usize].properties.unweighted_process?;
         self.list[self.find(series)? as usize].is_machine_pool.then_some(member.number)
     }
 
@@ -165,8 +165,8 @@ impl<'a> Processes<'a> {
     }
 }
 
-fn find_poolable(traits: &SeriesTraits, filter: &SeriesFilter<'_>) -> Option<MachineProcess> {
-    traits.unweighted_process.filter(|_| filter.pooling() != ProcessPooling::Forbidden)
+fn find_poolable(properties: &SeriesProperties, filter: &SeriesFilter<'_>) -> Option<MachineProcess> {
+    properties.unweighted_process.filter(|_| filter.pooling() != ProcessPooling::Forbidden)
 }
 
 /// Adds the labels of threads that profilers of machines have set to `new_labels`, unless they are `known`.
@@ -178,8 +178,10 @@ pub(super) fn add_thread_labels(
     partition: &SelectedPartition,
     filter: &SeriesFilter<'_>,
 ) {
-    let traits = partition.series.iter().map(|series| &partition.entries[*series as usize].traits);
-    let of_series = traits.filter(|traits| find_poolable(traits, filter).is_none()).map(|traits| traits.thread_labels);
+    let properties = partition.series.iter().map(|series| &partition.entries[*series as usize].properties);
+    let of_series = properties
+        .filter(|properties| find_poolable(properties, filter).is_none())
+        .map(|properties| properties.thread_labels);
     let names = of_series.fold(ThreadLabels::default(), ThreadLabels::union).list_names();
     for name in names.filter(|name| !known.contains(&partition.service, name)) {
         new_labels.insert(&partition.service, name);

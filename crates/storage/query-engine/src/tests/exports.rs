@@ -1,6 +1,8 @@
 //! Tests that the optimised export paths give the same pprof profile as merging all samples first.
 
-use flamelake_call_tree::top_k::{Demand, HeaviestCallTreeNodes, HeaviestNodesSearch as _, SumSet, TopKSearchOutcome};
+use flamelake_call_tree::top_k::{
+    HeaviestCallTreeNodes, HeaviestNodesSearch as _, SumSet, TopKDemand, TopKSearchOutcome,
+};
 use flamelake_pprof::{
     FlameGraphCutoff, PprofBuilder, PprofMetadata, UnsymbolisedLocationPolicy, try_append_pprof_metadata,
 };
@@ -58,7 +60,7 @@ fn sum(parts: impl Iterator<Item = Vec<u8>>) -> PprofBuilder {
 }
 
 fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) -> HeaviestCallTreeNodes<1> {
-    let demand = Demand::for_first_round(max_nodes);
+    let demand = TopKDemand::for_first_round(max_nodes);
     let query =
         Query::new(selection("{}", 0, 1000), kind::CallTree { demand: demand.clone() }).with_filter(filter.clone());
     let mut merger = PartialAnswerMerger::new(&query, u64::MAX);

@@ -1,4 +1,4 @@
-//! Finds the nodes that a flame graph shows, from the lists of heaviest nodes (*treetops*) that the servers sent. If the result is
+//! Finds the nodes that a flame graph shows, from the partial top-k lists that the servers sent. If the result is
 //! uncertain, it determines what to request from the servers in the next round.
 //!
 //! The *cut* is the smallest total that is shown. A list may omit a node, so adding up a node's totals from all lists gives only a lower
@@ -12,7 +12,7 @@ use flamelake_model::StatusError;
 use super::lazy_merge::{LazyMerge, Node};
 use super::name_list::NameList;
 use super::shown_nodes::{ShownNode, ShownNodes};
-use super::{Demand, SumSet, Treetop, TrieSum};
+use super::{PartialTopK, SumSet, TopKDemand, TrieSum};
 use crate::flamegraph::FlameGraph;
 use crate::flamegraph_diff::FlameGraphDiff;
 use crate::tree::TreeView;
@@ -39,7 +39,7 @@ pub enum TopKSearchOutcome<const PROFILE_COUNT: usize> {
     /// The heaviest nodes are known exactly.
     Exact(HeaviestCallTreeNodes<PROFILE_COUNT>),
     /// The result is still uncertain. The query must be sent to the servers again, with this request for further nodes.
-    NeedsAnotherRound(Demand),
+    NeedsAnotherRound(TopKDemand),
     /// The heaviest nodes cannot be determined from truncated trees. The querier must repeat the query and request the complete trees.
     NeedsWholeTrees,
 }
@@ -54,18 +54,18 @@ pub trait HeaviestNodesSearch<const PROFILE_COUNT: usize> {
     fn search_server_results(
         tree_set_per_profile: [SumSet; PROFILE_COUNT],
         max_nodes: usize,
-        last_request: &Demand,
+        last_request: &TopKDemand,
     ) -> TopKSearchOutcome<PROFILE_COUNT>;
 }
 
 impl HeaviestNodesSearch<1> for HeaviestFlameGraphNodes {
-    fn search_server_results(trees: [SumSet; 1], max_nodes: usize, last_request: &Demand) -> TopKSearchOutcome<1> {
+    fn search_server_results(trees: [SumSet; 1], max_nodes: usize, last_request: &TopKDemand) -> TopKSearchOutcome<1> {
         Self::search(trees, max_nodes, last_request)
     }
 }
 
 impl HeaviestNodesSearch<2> for HeaviestDiffNodes {
-    fn search_server_results(trees: [SumSet; 2], max_nodes: usize, last_request: &Demand) -> TopKSearchOutcome<2> {
+    fn search_server_results(trees: [SumSet; 2], max_nodes: usize, last_request: &TopKDemand) -> TopKSearchOutcome<2> {
         Self::search(trees, max_nodes, last_request)
     }
 }
@@ -93,8 +93,8 @@ impl HeaviestFlameGraphNodes {
 
     /// Lists the call paths that the flame graph displays, without values, for sending to other servers. Returns `None` if the list is too
     /// large to send.
-    pub fn visible_paths_within_size_limit(&self) -> Option<Treetop> {
-        Some(Treetop::from_tree_paths(&self.0.paths())).filter(|list| list.memory_bytes() <= LIST_BYTES_MAX)
+    pub fn visible_paths_within_size_limit(&self) -> Option<PartialTopK> {
+        Some(PartialTopK::from_tree_paths(&self.0.paths())).filter(|list| list.memory_bytes() <= LIST_BYTES_MAX)
     }
 }
 
@@ -116,7 +116,7 @@ impl<const PROFILE_COUNT: usize> HeaviestCallTreeNodes<PROFILE_COUNT> {
     fn search(
         tree_set_per_profile: [SumSet; PROFILE_COUNT],
         max_nodes: usize,
-        last_request: &Demand,
+        last_request: &TopKDemand,
     ) -> TopKSearchOutcome<PROFILE_COUNT> {
         let trees = tree_set_per_profile.map(SumSet::into_trees);
         let listed = last_request.listed_tree();
@@ -241,13 +241,13 @@ impl<'a, const PROFILE_COUNT: usize> Search<'a, PROFILE_COUNT> {
     /// A node that no server sent may also be almost heavy enough to be shown. In that case, the request also lowers `floor`, the total
     /// above which a server must send every node. For example, with 5 servers and a smallest shown total of 100, `floor` becomes at most
     /// 10. A node that all servers omit then has a total of at most 50.
-    fn next_demand(&self, before: &Demand, local_lists: i64) -> TopKSearchOutcome<PROFILE_COUNT> {
+    fn next_demand(&self, before: &TopKDemand, local_lists: i64) -> TopKSearchOutcome<PROFILE_COUNT> {
         let is_near = self.merge.bounds.iter().any(|bound| *bound >= self.cut - self.cut / MARGIN_SHARE);
         let floor = if is_near { before.floor.min(self.cut / 2 / local_lists.max(1)) } else { before.floor };
-        let listed = Treetop::from_merge(&self.merge, &self.taken, 0).into_list();
+        let listed = PartialTopK::from_merge(&self.merge, &self.taken, 0).into_list();
         if floor == 0 || listed.memory_bytes() > LIST_BYTES_MAX {
             return TopKSearchOutcome::NeedsWholeTrees;
         }
-        TopKSearchOutcome::NeedsAnotherRound(Demand { floor, listed: Some(Arc::new(listed)), ..before.clone() })
+        TopKSearchOutcome::NeedsAnotherRound(TopKDemand { floor, listed: Some(Arc::new(listed)), ..before.clone() })
     }
 }

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 
 use super::TrieSum;
-use super::name_list::kinship::{Kin, find_kin};
+use super::name_list::base_list::{BaseList, find_base_lists};
 use super::queue::Queue;
 use super::trie_sum::Branch;
 
@@ -99,7 +99,7 @@ struct Origin {
 pub(super) struct LazyMerge<'a, const SIDES: usize> {
     sources: Vec<Source<'a>>,
     /// For each source, another one with mostly the same names.
-    kin: Vec<Option<Kin>>,
+    base: Vec<Option<BaseList>>,
     /// The largest total that a path can have if no server sent it, with one entry for each of the profiles in a diff. Each server reports
     /// an upper bound for its omitted nodes, and this is the sum of those bounds.
     pub(super) bounds: [i64; SIDES],
@@ -134,7 +134,7 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
         }
         sources.extend(listed.map(|tree| Source { tree, side: None, names: Vec::new() }));
         let lasting_names = |source: &Source<'a>| source.tree.is_shared().then(|| source.tree.trie().names());
-        let kin = find_kin(&Vec::from_iter(sources.iter().map(lasting_names)));
+        let base = find_base_lists(&Vec::from_iter(sources.iter().map(lasting_names)));
         let origin = |(source, at): (&Source<'_>, u32)| Origin {
             source: at,
             branch: source.tree.root(),
@@ -160,7 +160,7 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
         let name_ids = HashMap::with_capacity_and_hasher(hashed, Default::default());
         let source_nodes = sources.iter().map(|source| source.tree.len()).sum();
         let mut merge =
-            Self { sources, kin, bounds, nodes: vec![root], names, queue, name_ids, newest, origins, source_nodes };
+            Self { sources, base, bounds, nodes: vec![root], names, queue, name_ids, newest, origins, source_nodes };
         // Reserve generously: capacity that is never written uses no physical memory, whereas growing would copy all nodes.
         let room = wanted.saturating_mul(SEEN_PER_EXPANDED).min(source_nodes);
         merge.nodes.reserve(room);
@@ -279,8 +279,8 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
 
     fn name_id(&mut self, source: u32, branch: Branch) -> u32 {
         let is_alone = self.sources.len() == 1;
-        let in_kin = self.kin[source as usize].as_ref().and_then(|kin| kin.find(branch.name()));
-        let (source, name) = in_kin.unwrap_or((source, branch.name()));
+        let in_base = self.base[source as usize].as_ref().and_then(|base| base.find(branch.name()));
+        let (source, name) = in_base.unwrap_or((source, branch.name()));
         let Source { tree, names, .. } = &mut self.sources[source as usize];
         if names.is_empty() {
             names.resize(tree.trie().name_count(), NONE);

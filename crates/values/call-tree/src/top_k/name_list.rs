@@ -1,13 +1,13 @@
 //! A list of function names, indexed by id and stored in one string.
 
-pub(super) mod kinship;
+pub(super) mod base_list;
 
 use std::ops::Range;
 use std::sync::OnceLock;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use self::kinship::Kinship;
+use self::base_list::BaseListLink;
 
 /// The function names of a tree, which its nodes refer to by id.
 #[derive(Debug)]
@@ -21,7 +21,7 @@ pub(super) struct NameList {
     order: OnceLock<Vec<u32>>,
     /// A short hash of each name. They are computed when many names are first searched.
     tags: OnceLock<Box<[u16]>>,
-    kinship: Kinship,
+    base_list: BaseListLink,
 }
 
 impl NameList {
@@ -32,7 +32,7 @@ impl NameList {
             is_sorted: false,
             order: OnceLock::new(),
             tags: OnceLock::new(),
-            kinship: Kinship::default(),
+            base_list: BaseListLink::default(),
         };
         let is_sorted = (1..names.len() as u32).all(|name| names.text(name - 1) < names.text(name));
         Self { is_sorted, ..names }

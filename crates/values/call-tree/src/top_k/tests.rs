@@ -78,7 +78,7 @@ fn on_sorted_names(source: &Tree) -> TrieSum {
 fn top_k_of(source: TrieSum, max_nodes: usize) -> Option<HeaviestCallTreeNodes<1>> {
     let mut sum_set = SumSet::default();
     sum_set.add(source);
-    match HeaviestCallTreeNodes::search_server_results([sum_set], max_nodes, &Demand::for_first_round(max_nodes)) {
+    match HeaviestCallTreeNodes::search_server_results([sum_set], max_nodes, &TopKDemand::for_first_round(max_nodes)) {
         TopKSearchOutcome::Exact(top_k) => Some(top_k),
         TopKSearchOutcome::NeedsWholeTrees => None,
         TopKSearchOutcome::NeedsAnotherRound(_) => panic!("a whole tree leaves nothing open"),
@@ -93,13 +93,13 @@ fn receive(tree: &TrieSum) -> TrieSum {
 
 /// Runs one round of a query on every process, each of which has two sources. Returns the querier's tree set, and the number of nodes that
 /// were sent.
-fn ask(stacks: &[Stack], links: &[Link], demand: &Demand) -> (SumSet, usize) {
+fn ask(stacks: &[Stack], links: &[Link], demand: &TopKDemand) -> (SumSet, usize) {
     let mut all = SumSet::default();
     let mut sent = 0;
     for (process, link) in links.iter().enumerate() {
         let whole =
             if let Link::Whole(bytes_max) = *link { Some(WholeSums { bytes_max, ..Default::default() }) } else { None };
-        let mut sum_set = SumSet::new(Demand { whole, ..demand.clone() });
+        let mut sum_set = SumSet::new(TopKDemand { whole, ..demand.clone() });
         let sources =
             [0, 1].map(|half| tree(stacks.iter().filter(|stack| stack.2 % (2 * links.len()) == 2 * process + half)));
         // One source is like a head, and the other like a block, whose call trie also has the paths of other queries.
@@ -118,7 +118,7 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &Demand) -> (SumSet, usize) {
             Link::Remote | Link::Whole(_) => match sum_set.into_response() {
                 SentSums::Top(top) => {
                     sent += top.nodes().len();
-                    let checked = Treetop::new(
+                    let checked = PartialTopK::new(
                         top.function_names().to_vec(),
                         top.nodes().to_vec(),
                         top.max_total_of_omitted_node(),
@@ -148,7 +148,7 @@ fn settle<const SIDES: usize>(
 where
     HeaviestCallTreeNodes<SIDES>: HeaviestNodesSearch<SIDES>,
 {
-    let mut demand = Demand::for_first_round(max_nodes);
+    let mut demand = TopKDemand::for_first_round(max_nodes);
     for round in 0..8 {
         match HeaviestCallTreeNodes::search_server_results(
             sides(round).map(|stacks| ask(&stacks, links, &demand).0),
@@ -250,7 +250,7 @@ proptest! {
         let mut ids = Vec::new();
         // Add each part twice, so that the second pass uses the cached id mappings of the call tries.
         for (stacks, links) in parts.iter().chain(&parts) {
-            let mut trees = ask(stacks, links, &Demand::default()).0;
+            let mut trees = ask(stacks, links, &TopKDemand::default()).0;
             let mut found = Tree::new();
             for (mut node, value) in common.intern_trees(&trees) {
                 let mut path = Vec::new();
@@ -333,7 +333,7 @@ fn what_is_sent_depends_on_the_answer_and_not_on_the_tree() {
     let sent = |count: usize| {
         let path = |number: usize| (0..7).map(|digit| number / 5_usize.pow(digit) % 5).collect();
         let stacks: Vec<Stack> = (0..count).map(|at| (path(at), (1_000_000_000 / (at + 1)) as i64, at / 7)).collect();
-        ask(&stacks, &[Link::Remote; 3], &Demand::for_first_round(50)).1
+        ask(&stacks, &[Link::Remote; 3], &TopKDemand::for_first_round(50)).1
     };
     let few = sent(2000);
     let many = sent(20_000);
@@ -361,9 +361,11 @@ fn parts_that_are_too_large_to_send_whole_give_the_flame_graph_in_later_rounds()
 
 #[test]
 fn a_malformed_local_top_k_is_refused() {
-    let node = |parent, name, value, rest| TreetopNode { parent, name, value, rest };
-    let check = |child: TreetopNode| Treetop::new(vec!["a".to_owned()], vec![TreetopNode::default(), child], 1).is_ok();
-    assert!(check(node(0, 0, 1, 1)) && Treetop::new(Vec::new(), Vec::new(), 0).is_err());
+    let node = |parent, name, value, rest| PartialTopKNode { parent, name, value, rest };
+    let check = |child: PartialTopKNode| {
+        PartialTopK::new(vec!["a".to_owned()], vec![PartialTopKNode::default(), child], 1).is_ok()
+    };
+    assert!(check(node(0, 0, 1, 1)) && PartialTopK::new(Vec::new(), Vec::new(), 0).is_err());
     assert!(![node(1, 0, 1, 1), node(0, 1, 1, 1), node(0, 0, -1, 1), node(0, 0, i64::MAX, 1)].into_iter().any(check));
 }
 
@@ -401,7 +403,7 @@ fn a_large_source_gives_the_flame_graph_of_its_tree() {
 fn a_full_tree_set_gives_up_shared_tries_and_then_merges_only_the_excess() {
     let sparse = on_shared_trie(&tree(&[(vec![0, 1, 2], 5, 0)]), true);
     let fill = |tree: &TrieSum, bytes_max: usize| {
-        let mut sum_set = SumSet::new(Demand::for_first_round(10));
+        let mut sum_set = SumSet::new(TopKDemand::for_first_round(10));
         (0..3).for_each(|_| sum_set.add_or_merge(tree.clone(), bytes_max));
         assert!(sum_set.bytes <= bytes_max && sum_set.total_sample_value() == 15);
         (Vec::from_iter(sum_set.trees.iter().map(TrieSum::len)), sum_set.merged.total())
@@ -432,7 +434,7 @@ fn a_few_named_functions_are_found_among_many() {
 fn a_small_part_of_a_large_trie_is_sent_whole() {
     let source = tree(&(0..5).map(|name| (vec![0, name, 0, 0], 1 + name as i64, 0)).collect::<Vec<_>>());
     let bound = |max_nodes: usize| {
-        let mut sum_set = SumSet::new(Demand::for_first_round(max_nodes));
+        let mut sum_set = SumSet::new(TopKDemand::for_first_round(max_nodes));
         sum_set.add(on_shared_trie(&source, true));
         let SentSums::Top(top) = sum_set.into_response() else { panic!("the values are positive") };
         top.max_total_of_omitted_node()
@@ -445,7 +447,7 @@ fn a_part_that_ties_make_nearly_whole_is_sent_whole() {
     let sent = |light: usize| {
         let heavy = (0..5).map(|name| (vec![0, name], 9, 0));
         let source = tree(&heavy.chain([(vec![1; light], 1, 0)]).collect::<Vec<_>>());
-        let mut sum_set = SumSet::new(Demand::for_first_round(1));
+        let mut sum_set = SumSet::new(TopKDemand::for_first_round(1));
         sum_set.add((&source).into());
         let SentSums::Top(top) = sum_set.into_response() else { panic!("the values are positive") };
         (top.nodes().len(), top.max_total_of_omitted_node())
@@ -469,26 +471,29 @@ fn whole_trees_are_sent_if_they_fit_and_are_merged_only_if_all_nodes_are_demande
     let source = tree(&(0..5).map(|name| (vec![0, name, 0, 0], 1 + name as i64, 0)).collect::<Vec<_>>());
     let dense = on_shared_trie(&source, false);
     let sparse = on_shared_trie(&source, true);
-    let sizes = |tree: &TrieSum, demand: Demand, bytes_max: usize, known: KnownTries| {
+    let sizes = |tree: &TrieSum, demand: TopKDemand, bytes_max: usize, known: KnownTries| {
         let whole = Some(WholeSums { bytes_max, known: Arc::new(known) });
-        let mut sum_set = SumSet::new(Demand { whole, ..demand });
+        let mut sum_set = SumSet::new(TopKDemand { whole, ..demand });
         (0..3).for_each(|_| sum_set.add(tree.clone()));
         let SentSums::Trees(trees, _) = sum_set.into_response() else { return None };
         Some(Vec::from_iter(trees.iter().map(TrieSum::len)))
     };
     let unknown = KnownTries::default;
     for max_nodes in [1, 1000] {
-        assert_eq!(sizes(&dense, Demand::for_first_round(max_nodes), 10_000, unknown()), Some(vec![dense.len(); 3]));
-        assert_eq!(sizes(&dense, Demand::for_first_round(max_nodes), 1000, unknown()), None);
+        assert_eq!(
+            sizes(&dense, TopKDemand::for_first_round(max_nodes), 10_000, unknown()),
+            Some(vec![dense.len(); 3])
+        );
+        assert_eq!(sizes(&dense, TopKDemand::for_first_round(max_nodes), 1000, unknown()), None);
     }
-    assert_eq!(sizes(&dense, Demand::default(), 1000, unknown()), Some(vec![16]));
+    assert_eq!(sizes(&dense, TopKDemand::default(), 1000, unknown()), Some(vec![16]));
     assert_eq!(
-        sizes(&sparse, Demand::for_first_round(9), 1 << 20, unknown()),
+        sizes(&sparse, TopKDemand::for_first_round(9), 1 << 20, unknown()),
         Some(vec![16; 3]),
         "only the paths in use are sent"
     );
     let known = KnownTries::from_hashes([sparse.trie().id()]);
-    assert_eq!(sizes(&sparse, Demand::for_first_round(9), 1 << 20, known), Some(vec![sparse.len(); 3]));
+    assert_eq!(sizes(&sparse, TopKDemand::for_first_round(9), 1 << 20, known), Some(vec![sparse.len(); 3]));
 }
 
 /// Members of the release before must be able to decode a call trie, and must compute the same id for it.

@@ -42,7 +42,7 @@ pub enum FrameKind {
 
 /// The part of a frame that a text of the table is compared with, and how.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Sign {
+pub(crate) enum MatchMode {
     /// The function, in the spelling of any profiler.
     Function,
     /// The start of the function's name. A `/` also matches a `.`.
@@ -76,10 +76,10 @@ pub(crate) enum Sign {
     Program,
 }
 
-/// The texts by which one sign shows one kind.
+/// The texts that show one kind, in one mode of matching.
 pub(super) struct Row {
     pub(super) kind: FrameKind,
-    pub(super) sign: Sign,
+    pub(super) mode: MatchMode,
     pub(super) texts: &'static [&'static str],
 }
 
@@ -87,11 +87,11 @@ pub(super) struct Row {
 #[rustfmt::skip]
 pub(super) const TABLE: &[Row] = &[
     // The kernel. OTLP states the type of a frame, which its decoder keeps as the folder `[kernel]`. The scripts for perf append `_[k]`.
-    Row { kind: FrameKind::Kernel, sign: Sign::BinaryPathStart, texts: &["[kernel"] },
-    Row { kind: FrameKind::Kernel, sign: Sign::BinaryStart, texts: &["vmlinu"] },
-    Row { kind: FrameKind::Kernel, sign: Sign::NameEnd, texts: &["_[k]"] },
+    Row { kind: FrameKind::Kernel, mode: MatchMode::BinaryPathStart, texts: &["[kernel"] },
+    Row { kind: FrameKind::Kernel, mode: MatchMode::BinaryStart, texts: &["vmlinu"] },
+    Row { kind: FrameKind::Kernel, mode: MatchMode::NameEnd, texts: &["_[k]"] },
     // The standard libraries of Go, the JVM, .NET, Rust, C++ and Node.js.
-    Row { kind: FrameKind::Runtime, sign: Sign::PackageRoot, texts: &[
+    Row { kind: FrameKind::Runtime, mode: MatchMode::PackageRoot, texts: &[
         "archive", "bufio", "bytes", "cmp", "compress", "container", "context", "crypto", "database", "embed", "encoding", "errors",
         "expvar", "flag", "fmt", "go", "hash", "html", "image", "internal", "io", "iter", "log", "maps", "math", "mime", "net", "os",
         "path", "reflect", "regexp", "runtime", "slices", "sort", "strconv", "strings", "sync", "syscall", "text", "time", "type:",
@@ -99,13 +99,13 @@ pub(super) const TABLE: &[Row] = &[
         "Microsoft", "std", "core", "alloc", "hashbrown", "__gnu_cxx", "node:", "v8", "libc", "libjvm", "linux-vdso", "ld-linux",
         "testing", "node", "Interop", "Internal", "compiler_builtins", "__cxxabiv1", "__rustc", "android", "vdso",
     ] },
-    Row { kind: FrameKind::Runtime, sign: Sign::PackageStart, texts: &["com/sun/"] },
+    Row { kind: FrameKind::Runtime, mode: MatchMode::PackageStart, texts: &["com/sun/"] },
     // Frames that stand for the runtime itself, and the markers and stubs that profilers report for V8 and the JVM.
-    Row { kind: FrameKind::Runtime, sign: Sign::NameStart, texts: &["V8::", "I2C/C2I adapters", "StubRoutines "] },
+    Row { kind: FrameKind::Runtime, mode: MatchMode::NameStart, texts: &["V8::", "I2C/C2I adapters", "StubRoutines "] },
     // Ruby's built-in methods, and Java's launcher as JFR names it.
-    Row { kind: FrameKind::Runtime, sign: Sign::NamePart, texts: &["[c function]", "/bin/java."] },
+    Row { kind: FrameKind::Runtime, mode: MatchMode::NamePart, texts: &["[c function]", "/bin/java."] },
     // The JVM's internal C++ classes. JVM profilers report these frames without a binary.
-    Row { kind: FrameKind::Runtime, sign: Sign::BareMethodStart, texts: &[
+    Row { kind: FrameKind::Runtime, mode: MatchMode::BareMethodStart, texts: &[
         "AccessInternal", "Arena", "C1", "C2", "ciE", "ciI", "ciM", "ciO", "ciT", "ClassFile", "ClassLoader", "CodeCache", "CollectedHeap",
         "Compil", "ConcurrentGC", "ConstantPool", "Deoptimization", "G1", "GangWorker", "GCTask", "GraphBuilder", "GraphKit", "IndexSet",
         "InstanceKlass", "InterpreterRuntime", "java_lang", "JavaCall", "JavaThread", "Jfr", "JNI", "Jvmti", "LinearScan", "LinkResolver",
@@ -115,14 +115,14 @@ pub(super) const TABLE: &[Row] = &[
         "ParallelTaskTerminator", "ScavengeRoots", "StealTask", "StringTable",
     ] },
     // The modules that are built into Node.js, Python and Ruby.
-    Row { kind: FrameKind::Runtime, sign: Sign::PathStart, texts: &["node:", "<frozen", "<internal", "<cfunc>"] },
+    Row { kind: FrameKind::Runtime, mode: MatchMode::PathStart, texts: &["node:", "<frozen", "<internal", "<cfunc>"] },
     // The source files of compilers and system libraries.
-    Row { kind: FrameKind::Runtime, sign: Sign::PathPart, texts: &[
+    Row { kind: FrameKind::Runtime, mode: MatchMode::PathPart, texts: &[
         "/rustc/", "/rustlib/", "/usr/include/", "/usr/lib/gcc/", "/usr/src/debug/", "/glibc", "/sysdeps/", "/csu/", "/nptl/",
         "/libstdc++",
     ] },
     // Python's profilers strip the installation folder from their paths.
-    Row { kind: FrameKind::Runtime, sign: Sign::PythonModule, texts: &[
+    Row { kind: FrameKind::Runtime, mode: MatchMode::PythonModule, texts: &[
         "abc", "argparse", "ast", "asyncio", "base64", "bisect", "bz2", "calendar", "codecs", "collections", "concurrent", "configparser",
         "contextlib", "contextvars", "copy", "copyreg", "csv", "ctypes", "dataclasses", "datetime", "decimal", "difflib", "dis", "email",
         "encodings", "enum", "fnmatch", "fractions", "functools", "genericpath", "gettext", "glob", "gzip", "hashlib", "heapq", "hmac",
@@ -133,25 +133,25 @@ pub(super) const TABLE: &[Row] = &[
         "tokenize", "traceback", "types", "typing", "unittest", "urllib", "uuid", "warnings", "weakref", "wsgiref", "xml", "zipfile",
         "zoneinfo", "zipimport", "stat", "ntpath",
     ] },
-    Row { kind: FrameKind::Runtime, sign: Sign::RubyModule, texts: &[
+    Row { kind: FrameKind::Runtime, mode: MatchMode::RubyModule, texts: &[
         "benchmark", "bundler", "cgi", "csv", "delegate", "digest", "erb", "fileutils", "forwardable", "ipaddr", "json", "logger",
         "monitor", "mutex_m", "net", "openssl", "ostruct", "pathname", "psych", "random", "rubygems", "securerandom", "set", "singleton",
         "socket", "tempfile", "time", "timeout", "uri", "weakref",
     ] },
     // System libraries and language runtimes. A name in brackets, such as `[vdso]`, is a mapping without a file.
-    Row { kind: FrameKind::Runtime, sign: Sign::BinaryStart, texts: &[
+    Row { kind: FrameKind::Runtime, mode: MatchMode::BinaryStart, texts: &[
         "[", "ld-", "libSystem.", "libc++", "libc-", "libc.", "libclrjit", "libcoreclr", "libcrypto.", "libdl.", "libffi.", "libgcc",
         "libicu", "libjava", "libjemalloc", "libjli.", "libjvm", "libluajit", "libm-", "libm.", "libnet.so", "libnio.", "libnode",
         "libperl", "libphp", "libpthread", "libpython", "librt.", "libruby", "libssl.", "libstdc++", "libtcmalloc", "libtinfo.", "libuv.",
         "libv8", "libz.", "libzip.so", "linux-vdso", "perf-", "python",
     ] },
     // Interpreters and launchers.
-    Row { kind: FrameKind::Runtime, sign: Sign::Program, texts: &[
+    Row { kind: FrameKind::Runtime, mode: MatchMode::Program, texts: &[
         "bash", "beam.smp", "bun", "busybox", "dash", "deno", "dotnet", "java", "lua", "luajit", "node", "nodejs", "perl", "php",
         "php-cgi", "php-fpm", "pypy", "ruby", "sh", "uwsgi",
     ] },
     // Widely used libraries.
-    Row { kind: FrameKind::Library, sign: Sign::PackageStart, texts: &[
+    Row { kind: FrameKind::Library, mode: MatchMode::PackageStart, texts: &[
         "golang.org/", "google.golang.org/", "cloud.google.com/", "go.uber.org/", "go.opentelemetry.io/", "go.mongodb.org/", "gopkg.in/",
         "gorm.io/", "k8s.io/", "sigs.k8s.io/", "connectrpc.com/", "github.com/aws/", "github.com/gin-gonic/", "github.com/go-chi/",
         "github.com/go-playground/", "github.com/go-sql-driver/", "github.com/gofiber/", "github.com/gogo/", "github.com/golang/",
@@ -174,13 +174,13 @@ pub(super) const TABLE: &[Row] = &[
         "miniz_oxide/", "rustc_demangle/", "symbolic_",
     ] },
     // The folders in which build tools store the source code of dependencies.
-    Row { kind: FrameKind::Library, sign: Sign::PathPart, texts: &[
+    Row { kind: FrameKind::Library, mode: MatchMode::PathPart, texts: &[
         "/pkg/mod/", "/vendor/", "/third_party/", "cargo/registry/", "cargo/git/", "/.conan", "/vcpkg", "/_deps/",
     ] },
     // The folders into which npm, pip and RubyGems install packages. The next segment of the path is the name of the package.
-    Row { kind: FrameKind::Library, sign: Sign::InstallFolder, texts: &["node_modules/", "site-packages/", "dist-packages/", "gems/"] },
+    Row { kind: FrameKind::Library, mode: MatchMode::InstallFolder, texts: &["node_modules/", "site-packages/", "dist-packages/", "gems/"] },
     // Widely used Python libraries, for paths without `site-packages`.
-    Row { kind: FrameKind::Library, sign: Sign::PythonModule, texts: &[
+    Row { kind: FrameKind::Library, mode: MatchMode::PythonModule, texts: &[
         "aiohttp", "anyio", "asgiref", "asyncpg", "blinker", "boto3", "botocore", "celery", "click", "ddtrace", "django", "fastapi",
         "flask", "gevent", "google", "grpc", "gunicorn", "h11", "httpcore", "httpx", "itsdangerous", "jinja2", "kombu", "markupsafe",
         "numpy", "opentelemetry", "pandas", "psycopg", "psycopg2", "pydantic", "pymongo", "pyroscope", "redis", "requests",
@@ -188,65 +188,65 @@ pub(super) const TABLE: &[Row] = &[
         "uvicorn", "werkzeug", "yaml",
     ] },
     // The native extensions of Python and Node.js.
-    Row { kind: FrameKind::Library, sign: Sign::BinaryPart, texts: &[".cpython-", ".abi3.so", ".node"] },
+    Row { kind: FrameKind::Library, mode: MatchMode::BinaryPart, texts: &[".cpython-", ".abi3.so", ".node"] },
     // Comparisons leave out all cost below these names. So `runtime/pprof.Do` is not listed, because it calls the service's code. Neither is
     // async-profiler's library, which wraps every wait for a lock.
-    Row { kind: FrameKind::Profiler, sign: Sign::NamePart, texts: &[
+    Row { kind: FrameKind::Profiler, mode: MatchMode::NamePart, texts: &[
         "runtime/pprof.profileWriter", "runtime/pprof.(*profileBuilder)", "runtime/pprof.(*Profile)", "pyroscope-go.(*Session)",
         "pyroscope-go/upstream", "pyroscope-go/godeltaprof", "io/pyroscope/javaagent", "@datadog/pprof/out/src/profile-",
         "jdk/jfr/internal",
     ] },
     // The frames of async-profiler, for recordings that do not name its library.
-    Row { kind: FrameKind::Profiler, sign: Sign::Function, texts: &[
+    Row { kind: FrameKind::Profiler, mode: MatchMode::Function, texts: &[
         "Profiler::recordSample", "Profiler::timerLoop", "Profiler::getNativeTrace", "Profiler::getJavaTraceAsync",
         "CpuEngine::signalHandler", "CTimer::signalHandler", "ITimer::signalHandler", "PerfEvents::signalHandler",
         "WallClock::signalHandler", "WallClock::timerLoop",
     ] },
-    Row { kind: FrameKind::Profiler, sign: Sign::BinaryStart, texts: &["libasyncProfiler", "libjavaProfiler"] },
+    Row { kind: FrameKind::Profiler, mode: MatchMode::BinaryStart, texts: &["libasyncProfiler", "libjavaProfiler"] },
     // Such a class is often in the package of the class that it wraps.
-    Row { kind: FrameKind::Generated, sign: Sign::NamePart, texts: &[
+    Row { kind: FrameKind::Generated, mode: MatchMode::NamePart, texts: &[
         "/$Proxy", ".$Proxy", "$$Lambda", "CGLIB$$", "ByGuice$$", "$HibernateProxy$", "$ByteBuddy$", "$MockitoMock$", "_$$_jvst",
         "_$$_javassist", "_ClientProxy.",
     ] },
-    Row { kind: FrameKind::Generated, sign: Sign::NameStart, texts: &["$Proxy", "Castle.Proxies."] },
-    Row { kind: FrameKind::Dispatcher, sign: Sign::NameStart, texts: &[
+    Row { kind: FrameKind::Generated, mode: MatchMode::NameStart, texts: &["$Proxy", "Castle.Proxies."] },
+    Row { kind: FrameKind::Dispatcher, mode: MatchMode::NameStart, texts: &[
         "java/lang/reflect/Method/", "java/lang/reflect/Constructor/", "java/lang/invoke/", "jdk/internal/reflect/", "sun/reflect/",
         "org/springframework/aop/", "org/springframework/cglib/", "org/springframework/transaction/interceptor/",
         "org/springframework/dao/support/", "org/springframework/data/repository/core/support/", "org/springframework/data/projection/",
         "reflect/Value/Call", "reflect/Value/call", "reflect/makeFuncStub", "reflect/callReflect", "Castle/DynamicProxy/",
         "System/Reflection/MethodBase", "System/RuntimeMethodHandle/Invoke",
     ] },
-    Row { kind: FrameKind::Dispatcher, sign: Sign::NamePart, texts: &["InvocationHandler.invoke"] },
-    Row { kind: FrameKind::Host, sign: Sign::NamePart, texts: &[
+    Row { kind: FrameKind::Dispatcher, mode: MatchMode::NamePart, texts: &["InvocationHandler.invoke"] },
+    Row { kind: FrameKind::Host, mode: MatchMode::NamePart, texts: &[
         "servlet", "grpc", "netty", "catalina", "jetty", "undertow", "vertx", "quarkus", "micronaut", "ktor", "resteasy", "reactor",
         "reactive", "akka", "pekko", "listener", "concurrent", "flink", "spark",
     ] },
-    Row { kind: FrameKind::RequestEntry, sign: Sign::Pattern, texts: &[REQUEST_ENTRY_PATTERN] },
-    Row { kind: FrameKind::StandardService, sign: Sign::NameStart, texts: &[
+    Row { kind: FrameKind::RequestEntry, mode: MatchMode::Pattern, texts: &[REQUEST_ENTRY_PATTERN] },
+    Row { kind: FrameKind::StandardService, mode: MatchMode::NameStart, texts: &[
         "database/sql.", "net/http.(*Client)", "log.", "log/slog.", "java/util/logging/", "jdk/internal/net/http/", "System.Net.Http.",
     ] },
     // The JVM's worker threads run `GangWorker::run` or `WorkerThread::run`, depending on its version. They do almost nothing but collect
     // garbage.
-    Row { kind: FrameKind::Collector, sign: Sign::Function, texts: &[
+    Row { kind: FrameKind::Collector, mode: MatchMode::Function, texts: &[
         "runtime.gcBgMarkWorker", "runtime.gcAssistAlloc", "runtime.bgsweep", "runtime.gcStart", "ConcurrentGCThread::run",
         "GangWorker::run", "WorkerThread::run", "VM_G1CollectForAllocation::doit", "(garbage collector)",
         "VM_GenCollectForAllocation::doit", "VM_ParallelGCFailedAllocation::doit", "gc_collect_main",
     ] },
-    Row { kind: FrameKind::Compiler, sign: Sign::Function, texts: &[
+    Row { kind: FrameKind::Compiler, mode: MatchMode::Function, texts: &[
         "CompileBroker::compiler_thread_loop", "C2Compiler::compile_method", "v8::internal::Compiler::CompileOptimized",
     ] },
-    Row { kind: FrameKind::Lock, sign: Sign::Function, texts: &[
+    Row { kind: FrameKind::Lock, mode: MatchMode::Function, texts: &[
         "sync.(*Mutex).lockSlow", "sync.(*Mutex).unlockSlow", "internal/sync.(*Mutex).lockSlow", "internal/sync.(*Mutex).unlockSlow",
         "ObjectMonitor::enter", "java/util/concurrent/locks/AbstractQueuedSynchronizer.acquire", "Mutex::lock_contended",
         "__lll_lock_wait", "take_gil",
     ] },
-    Row { kind: FrameKind::Startup, sign: Sign::Function, texts: &["runtime.doInit", "<clinit>"] },
-    Row { kind: FrameKind::Idle, sign: Sign::Pattern, texts: &[IDLE_PATTERN] },
+    Row { kind: FrameKind::Startup, mode: MatchMode::Function, texts: &["runtime.doInit", "<clinit>"] },
+    Row { kind: FrameKind::Idle, mode: MatchMode::Pattern, texts: &[IDLE_PATTERN] },
     // This includes what the runtime implements for other packages, such as `sync.runtime_Semacquire`.
-    Row { kind: FrameKind::GoRuntime, sign: Sign::Pattern, texts: &[
+    Row { kind: FrameKind::GoRuntime, mode: MatchMode::Pattern, texts: &[
         r"^(runtime|internal/runtime)[./].*|^(sync|internal/sync|internal/poll|syscall)\.runtime_\w+|^os/signal\.signal_recv",
     ] },
-    Row { kind: FrameKind::GoParking, sign: Sign::Pattern, texts: &[
+    Row { kind: FrameKind::GoParking, mode: MatchMode::Pattern, texts: &[
         r"^runtime\.(gopark|goparkunlock|notetsleep\w*|futex\w*|chanrecv\d?|selectgo|semacquire\d?|mcall|park_m)",
     ] },
 ];

@@ -8,7 +8,7 @@ use flamelake_frame_names::unnamed_frame::find_binary_of_address;
 
 use super::{FunctionSymbol, NO_PACKAGE, package_without_script, script_in, standard_module, starts_with_digit};
 use crate::frame_kind::FrameKind::{self, Generated, Kernel, Library, Profiler, Runtime};
-use crate::frame_kind::Sign;
+use crate::frame_kind::MatchMode;
 
 impl FunctionSymbol<'_> {
     /// Guesses whether the function belongs to the runtime, a library or the service's own code.
@@ -29,7 +29,7 @@ impl FunctionSymbol<'_> {
     fn origin_of_named(&self) -> CodeOrigin {
         let name = self.plain_name();
         let path = self.path();
-        if Runtime.is_shown_by(Sign::PathStart, &path)
+        if Runtime.is_shown_by(MatchMode::PathStart, &path)
             || [Runtime, Kernel, Generated].iter().any(|kind| kind.includes(name))
             || is_runtime_frame(name)
         {
@@ -38,7 +38,7 @@ impl FunctionSymbol<'_> {
         if let Some(script) = Some(&*path).filter(|path| is_interpreted(path)).or_else(|| script_in(name)) {
             return origin_of_script(script);
         }
-        let is_below = |kind: FrameKind| kind.is_shown_by(Sign::PathPart, &path);
+        let is_below = |kind: FrameKind| kind.is_shown_by(MatchMode::PathPart, &path);
         let package = package_without_script(name.trim());
         let is_native = package == NO_PACKAGE || name.contains("::");
         if is_native && (is_system_binary(self.binary) || is_below(Runtime)) {
@@ -70,7 +70,7 @@ impl FunctionSymbol<'_> {
 
     fn origin_of_package(&self, function: &str, package: &str) -> CodeOrigin {
         let is_bare_method = self.file.is_empty() && self.binary.is_empty() && function.contains("::");
-        if is_bare_method && Runtime.is_shown_by(Sign::BareMethodStart, function) {
+        if is_bare_method && Runtime.is_shown_by(MatchMode::BareMethodStart, function) {
             return CodeOrigin::Runtime;
         }
         // Recognise the frames that JVM profilers add and that are not Java methods: native functions such as `libjvm.so.JVM_Clone`, and
@@ -83,7 +83,7 @@ impl FunctionSymbol<'_> {
         if is_native || function.contains("<frozen") || function.starts_with(':') {
             return CodeOrigin::Runtime;
         }
-        if Library.is_shown_by(Sign::PackageStart, package) {
+        if Library.is_shown_by(MatchMode::PackageStart, package) {
             return CodeOrigin::Library;
         }
         let root = package.split_inclusive(':').next().unwrap_or(package).split(['/', '.']).next().unwrap_or_default();
@@ -92,8 +92,8 @@ impl FunctionSymbol<'_> {
         let after_root = &package[root.len()..];
         let is_reversed_domain = matches!(root, "io" | "net") && !after_root.is_empty() && !is_go_package(package);
         let is_domain = after_root.starts_with('.') && after_root.contains('/');
-        let has_runtime_root = Runtime.is_shown_by(Sign::PackageRoot, root) && !is_domain && !is_reversed_domain;
-        if has_runtime_root || Runtime.is_shown_by(Sign::PackageStart, package) {
+        let has_runtime_root = Runtime.is_shown_by(MatchMode::PackageRoot, root) && !is_domain && !is_reversed_domain;
+        if has_runtime_root || Runtime.is_shown_by(MatchMode::PackageStart, package) {
             return CodeOrigin::Runtime;
         }
         CodeOrigin::Own
@@ -138,14 +138,14 @@ fn origin_of_script(path: &str) -> CodeOrigin {
         Some("py") => {
             let is_private = module.starts_with('_') && !module.starts_with("__");
             (
-                is_private || path.contains("/Lib/") || Runtime.is_shown_by(Sign::PythonModule, module),
-                Library.is_shown_by(Sign::PythonModule, module),
+                is_private || path.contains("/Lib/") || Runtime.is_shown_by(MatchMode::PythonModule, module),
+                Library.is_shown_by(MatchMode::PythonModule, module),
             )
         }
-        Some("rb") => (Runtime.is_shown_by(Sign::RubyModule, module), false),
+        Some("rb") => (Runtime.is_shown_by(MatchMode::RubyModule, module), false),
         _ => (module == "internal", module == "vendor" || path.contains("/vendor/")),
     };
-    if is_library || Library.is_shown_by(Sign::InstallFolder, path) {
+    if is_library || Library.is_shown_by(MatchMode::InstallFolder, path) {
         CodeOrigin::Library
     } else if is_standard || standard_module(path).is_some() {
         CodeOrigin::Runtime

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use flamelake_call_tree::table::PackedRows;
-use flamelake_call_tree::top_k::Demand;
+use flamelake_call_tree::top_k::TopKDemand;
 use flamelake_call_tree::tree::Tree;
 use flamelake_model::function_selector::{FunctionRegex, FunctionSelector};
 use flamelake_model::push_summary::PushSummary;
@@ -340,7 +340,7 @@ fn tree_sets_are_quick_to_merge_while_their_trees_stay_apart() {
     merged.add_merged_tree(tree.clone());
     let answer = |result| PartialAnswer { result, stats: QueryStats::default() };
     let [apart, merged] = [apart, merged].map(|sum_set| move || answer(PartialResult::Sums(Box::new(sum_set.clone()))));
-    let query = Query::new(selection(), kind::CallTree { demand: Demand::default() });
+    let query = Query::new(selection(), kind::CallTree { demand: TopKDemand::default() });
     let mut merger = QueryResultMerger::<Stacks>::new(&query, u64::MAX);
     assert!(merger.is_quick_to_merge(&[apart(), apart()]));
     assert!(

@@ -1,7 +1,7 @@
 //! The caveats for values that are shown as CPU time, but may be something else.
 
-use flamelake_model::cpu_claim::CpuClaim;
 use flamelake_model::label_name::{HOURLY_SUM_WEIGHT_LABEL, SERVICE_NAME};
+use flamelake_model::reported_cpu_time::ReportedCpuTime;
 
 use super::{ProcessPushHistory, QueryResultCaveat};
 
@@ -15,7 +15,7 @@ pub(super) fn note_implausible_cpu_time(
     processes.find_map(|process| {
         let warning = process.periods.iter().find_map(|period| {
             let cpu_ns = period.sum as f64 * seconds_per_value * 1e9;
-            CpuClaim { cpu_ns, duration_ns: period.duration_ns, profiles: period.pushes }.warn_if_implausible()
+            ReportedCpuTime { cpu_ns, duration_ns: period.duration_ns, profiles: period.pushes }.warn_if_implausible()
         })?;
         let service = process.labels.value_or_empty(SERVICE_NAME);
         Some(QueryResultCaveat::new("implausible_cpu", format!("A profile of {service} {warning}.")))

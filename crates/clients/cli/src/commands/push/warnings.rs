@@ -1,7 +1,7 @@
 //! Warns of suspicious values in a pprof file. The response to its push cannot carry warnings, so the client must check.
 
 use flamelake_api::google::v1::Profile;
-use flamelake_model::cpu_claim::CpuClaim;
+use flamelake_model::reported_cpu_time::ReportedCpuTime;
 
 /// Returns all warnings about a profile.
 pub(super) fn list_warnings(profile: &Profile) -> Vec<String> {
@@ -25,6 +25,6 @@ fn warn_of_implausible_cpu_time(profile: &Profile) -> Option<String> {
     let mut types = profile.sample_type.iter();
     let column = types.position(|own| (text(own.r#type), text(own.unit)) == (Some("cpu"), Some("nanoseconds")))?;
     let cpu_ns = profile.sample.iter().filter_map(|sample| sample.value.get(column)).map(|value| *value as f64).sum();
-    let warning = CpuClaim { cpu_ns, duration_ns: profile.duration_nanos, profiles: 1 }.warn_if_implausible()?;
+    let warning = ReportedCpuTime { cpu_ns, duration_ns: profile.duration_nanos, profiles: 1 }.warn_if_implausible()?;
     Some(format!("the profile {warning}"))
 }

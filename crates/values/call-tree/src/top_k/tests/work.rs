@@ -49,13 +49,13 @@ fn count_work(fleet: Fleet) -> usize {
         whole.merge(&tree);
     }
     let offer = Some(WholeSums { bytes_max: fleet.offer_bytes, ..WholeSums::default() });
-    let mut demand = Demand::for_first_round(MAX_NODES);
+    let mut demand = TopKDemand::for_first_round(MAX_NODES);
     let mut sent = 0;
     VISITS.set(0);
     for _ in 0..3 {
         let mut all = SumSet::default();
         for trees in &members {
-            let mut own = SumSet::new(Demand { whole: offer.clone(), ..demand.clone() });
+            let mut own = SumSet::new(TopKDemand { whole: offer.clone(), ..demand.clone() });
             trees.iter().for_each(|tree| own.add(tree.clone()));
             let received = match own.into_response() {
                 SentSums::Top(top) => vec![TrieSum::from(&top)],

@@ -1,6 +1,6 @@
 //! The call tree, as the sums that make it up.
 
-use flamelake_call_tree::top_k::{Demand, SumSet};
+use flamelake_call_tree::top_k::{SumSet, TopKDemand};
 use flamelake_model::{StatusError, TimestampNs};
 
 use super::{CachedBlocks, QueryKind, TenantLabel};
@@ -16,7 +16,7 @@ pub const MERGED_BLOCKS_MIN: usize = 4;
 #[derive(Clone, Debug, Default, Hash)]
 pub struct CallTree {
     /// The nodes that another process must send.
-    pub demand: Demand,
+    pub demand: TopKDemand,
 }
 
 impl QueryKind for CallTree {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_call_tree::top_k::Treetop;
+use flamelake_call_tree::top_k::PartialTopK;
 use flamelake_model::{StatusError, TimestampNs};
 
 use super::{CachedBlocks, QueryKind, TenantLabel};
@@ -17,7 +17,7 @@ pub struct Pprof {
     /// How to trim the stacks for Go's profile-guided optimisation. If it is set, the filter's `call_site` is ignored.
     pub go_pgo: Option<GoPgoOptions>,
     /// The call paths that the final profile keeps. The rest of a stack may be replaced by a placeholder.
-    pub shown: Option<Arc<Treetop>>,
+    pub shown: Option<Arc<PartialTopK>>,
 }
 
 /// Options for trimming a pprof result for Go's profile-guided optimisation (PGO), from `StackTraceSelector.go_pgo`.

@@ -1,4 +1,4 @@
-//! The *treetop*, which a server sends to the querier in place of its complete trees. It has the server's heaviest nodes with exact values,
+//! The *partial top-k list*, which a server sends to the querier in place of its complete trees. It has the server's heaviest nodes with exact values,
 //! and an upper bound for the total of any other node.
 
 use std::sync::Arc;
@@ -23,26 +23,26 @@ const MERGED_NODE_BYTES: usize = 24;
 /// A querier's request that says which nodes a server must include when it sends only the heaviest nodes of its tree. The server may send
 /// additional nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Demand {
+pub struct TopKDemand {
     /// The number of heaviest nodes to send. Nodes that tie with the last of them are sent too.
     pub heaviest: usize,
     /// The server must send every node whose total is above this value.
     pub floor: i64,
     /// Call paths whose nodes the server must send, unless their total is 0. Only the paths in this list matter, and its values are
     /// ignored.
-    pub listed: Option<Arc<Treetop>>,
+    pub listed: Option<Arc<PartialTopK>>,
     /// If set, the conditions under which a server may send its complete trees instead of only the heaviest nodes.
     pub whole: Option<WholeSums>,
 }
 
-impl Default for Demand {
+impl Default for TopKDemand {
     /// Creates a request for all nodes.
     fn default() -> Self {
         Self { heaviest: usize::MAX, floor: 0, listed: None, whole: None }
     }
 }
 
-impl Demand {
+impl TopKDemand {
     /// Creates the first request that a flame graph query sends to the servers, for twice as many nodes as the flame graph shows. The
     /// margin avoids a second round if the servers have similar trees. In that case, the omitted nodes are too light to be shown even when
     /// summed over all servers.
@@ -69,15 +69,15 @@ impl Demand {
 /// The heaviest nodes of one process's tree, with an upper bound for the omitted nodes. Node 0 is the root, and parents come before their
 /// children.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Treetop {
+pub struct PartialTopK {
     names: Vec<String>,
-    nodes: Vec<TreetopNode>,
+    nodes: Vec<PartialTopKNode>,
     bound: i64,
 }
 
-/// A node of a [`Treetop`].
+/// A node of a [`PartialTopK`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct TreetopNode {
+pub struct PartialTopKNode {
     /// The index of the parent. The root has 0.
     pub parent: u32,
     /// The index of the node's name. It is ignored for the root.
@@ -88,11 +88,15 @@ pub struct TreetopNode {
     pub rest: i64,
 }
 
-impl Treetop {
+impl PartialTopK {
     /// Builds the list of a server's heaviest nodes from data that the server sent. Fails with `internal` if the data is malformed.
     /// `omitted_node_total_max` is the largest total that an omitted node may have.
-    pub fn new(names: Vec<String>, nodes: Vec<TreetopNode>, omitted_node_total_max: i64) -> Result<Self, StatusError> {
-        let is_valid = |(at, node): (usize, &TreetopNode)| {
+    pub fn new(
+        names: Vec<String>,
+        nodes: Vec<PartialTopKNode>,
+        omitted_node_total_max: i64,
+    ) -> Result<Self, StatusError> {
+        let is_valid = |(at, node): (usize, &PartialTopKNode)| {
             let is_linked = at == 0 || ((node.parent as usize) < at && (node.name as usize) < names.len());
             is_linked && node.value >= 0 && node.rest >= 0 && node.value.checked_add(node.rest).is_some()
         };
@@ -110,7 +114,7 @@ impl Treetop {
     }
 
     /// All nodes, the root first.
-    pub fn nodes(&self) -> &[TreetopNode] {
+    pub fn nodes(&self) -> &[PartialTopKNode] {
         &self.nodes
     }
 
@@ -136,7 +140,7 @@ impl Treetop {
         let below = |at: u32, own: u32| {
             merge.nodes[at as usize].children().filter(|child| is_taken[*child as usize]).map(move |child| (child, own))
         };
-        top.nodes.push(TreetopNode { rest: merge.nodes[0].totals[0], ..TreetopNode::default() });
+        top.nodes.push(PartialTopKNode { rest: merge.nodes[0].totals[0], ..PartialTopKNode::default() });
         let mut open: Vec<_> = below(0, 0).collect();
         while let Some((at, parent)) = open.pop() {
             let node = &merge.nodes[at as usize];
@@ -146,19 +150,19 @@ impl Treetop {
             let value = node.values[0];
             open.extend(below(at, top.nodes.len() as u32));
             top.nodes[parent as usize].rest -= total;
-            top.nodes.push(TreetopNode { parent, name, value, rest: total - value });
+            top.nodes.push(PartialTopKNode { parent, name, value, rest: total - value });
         }
         top
     }
 
     /// Converts a tree to a node list that omits nothing. The tree must not have negative values.
     fn whole(tree: &TrieSum) -> Self {
-        let root = TreetopNode { rest: tree.value(tree.root()), ..TreetopNode::default() };
+        let root = PartialTopKNode { rest: tree.value(tree.root()), ..PartialTopKNode::default() };
         let mut top = Self { names: Vec::new(), nodes: vec![root], bound: 0 };
         let mut own_names = vec![None; tree.trie().name_count()];
         for (_, parent, name, value) in tree.walk() {
             let name = *own_names[name as usize].get_or_insert_with(|| top.add_name(tree.trie().name_text(name)));
-            top.nodes.push(TreetopNode { parent, name, value, rest: 0 });
+            top.nodes.push(PartialTopKNode { parent, name, value, rest: 0 });
         }
         top
     }
@@ -181,16 +185,17 @@ impl Treetop {
     pub(super) fn from_tree_paths(tree: &Tree) -> Self {
         let node = |at: u32| {
             let (parent, name) = tree.parent_and_name(at);
-            TreetopNode { parent, name, ..TreetopNode::default() }
+            PartialTopKNode { parent, name, ..PartialTopKNode::default() }
         };
-        let nodes: Vec<_> = std::iter::once(TreetopNode::default()).chain((1..=tree.len() as u32).map(node)).collect();
+        let nodes: Vec<_> =
+            std::iter::once(PartialTopKNode::default()).chain((1..=tree.len() as u32).map(node)).collect();
         let name_count = nodes[1..].iter().map(|node| node.name + 1).max().unwrap_or(0);
         Self { names: (0..name_count).map(|name| tree.name_text(name).to_owned()).collect(), nodes, bound: 0 }
     }
 
     /// Converts the list of nodes to a tree that can be an input of a merge. For each node, `values` returns its self value and the total
     /// of its omitted children.
-    fn with_values(&self, values: impl Fn(&TreetopNode) -> [i64; 2], bound: i64) -> TrieSum {
+    fn with_values(&self, values: impl Fn(&PartialTopKNode) -> [i64; 2], bound: i64) -> TrieSum {
         let mut values: Vec<_> = (0..).zip(self.nodes.iter().map(values)).filter(|(_, both)| *both != [0, 0]).collect();
         let parent_of = |node: u32| self.nodes[node as usize].parent;
         let name_of = |node: u32| self.nodes[node as usize].name;
@@ -200,8 +205,8 @@ impl Treetop {
     }
 }
 
-impl From<&Treetop> for TrieSum {
-    fn from(top: &Treetop) -> Self {
+impl From<&PartialTopK> for TrieSum {
+    fn from(top: &PartialTopK) -> Self {
         top.with_values(|node| [node.value, node.rest], top.bound)
     }
 }
@@ -210,7 +215,7 @@ impl From<&Treetop> for TrieSum {
 #[derive(Clone, Debug)]
 pub enum SentSums {
     /// Only the heaviest nodes and those that the querier requested, with an upper bound for the others.
-    Top(Treetop),
+    Top(PartialTopK),
     /// The complete, unmerged trees. They are sent only if the querier's request allows it. The second field lists the call tries that the
     /// querier has cached, so that they need not be sent again.
     Trees(Vec<TrieSum>, Arc<KnownTries>),
@@ -244,7 +249,7 @@ impl SumSet {
 }
 
 /// Builds the list of heaviest nodes that `demand` requests. Returns `None` if those nodes cannot be found by a search from the root down.
-fn take(trees: &[Vec<TrieSum>; 1], demand: &Demand) -> Option<Treetop> {
+fn take(trees: &[Vec<TrieSum>; 1], demand: &TopKDemand) -> Option<PartialTopK> {
     // If the trees have at most `small` nodes, send all nodes instead of only the heaviest. Listing all nodes requires merging them, so
     // `small` must stay within the limit on the number of nodes in a merge.
     let small = demand.heaviest.saturating_mul(WHOLE_FACTOR).min(nodes_max(demand.heaviest / 2));
@@ -259,15 +264,15 @@ fn take(trees: &[Vec<TrieSum>; 1], demand: &Demand) -> Option<Treetop> {
     Some(top)
 }
 
-fn take_all(trees: &[Vec<TrieSum>; 1], demand: &Demand) -> Option<Treetop> {
+fn take_all(trees: &[Vec<TrieSum>; 1], demand: &TopKDemand) -> Option<PartialTopK> {
     match &trees[0][..] {
-        [tree] => tree.is_ordered().then(|| Treetop::whole(tree)),
-        _ => descend(trees, &Demand { listed: None, whole: None, ..*demand }, true),
+        [tree] => tree.is_ordered().then(|| PartialTopK::whole(tree)),
+        _ => descend(trees, &TopKDemand { listed: None, whole: None, ..*demand }, true),
     }
 }
 
 /// Merges the trees from the root down. It keeps the nodes that `demand` requests, or all nodes if `takes_all` is set.
-fn descend(trees: &[Vec<TrieSum>; 1], demand: &Demand, takes_all: bool) -> Option<Treetop> {
+fn descend(trees: &[Vec<TrieSum>; 1], demand: &TopKDemand, takes_all: bool) -> Option<PartialTopK> {
     let listed = demand.listed_tree();
     let mut merge = LazyMerge::new(trees, listed.as_ref(), demand.heaviest)?;
     let mut taken = Vec::new();
@@ -287,5 +292,5 @@ fn descend(trees: &[Vec<TrieSum>; 1], demand: &Demand, takes_all: bool) -> Optio
             return None;
         }
     }
-    Some(Treetop::from_merge(&merge, &taken, bound))
+    Some(PartialTopK::from_merge(&merge, &taken, bound))
 }

@@ -22,7 +22,7 @@ const PRESUMED_MS_MAX: i64 = 15 * 60_000;
 /// Tracks a tenant that has no profiles, so that its recording rules can be skipped. Up to `confirmed_ms`, the catalog has confirmed that
 /// there are no profiles. Up to `presumed_ms`, only a cheap check has found none. Both times are in Unix milliseconds.
 #[derive(Debug)]
-pub(super) struct Silence {
+pub(super) struct IdleTenant {
     confirmed_ms: i64,
     presumed_ms: i64,
     /// The number of recording rules that the tenant had when they were last evaluated.
@@ -31,7 +31,7 @@ pub(super) struct Silence {
     static_ids: Vec<String>,
 }
 
-impl Silence {
+impl IdleTenant {
     /// Starts tracking a tenant without profiles. Its last time window was empty and ended at `end_ms`, and `outcomes` are the results of
     /// its rules.
     pub(super) fn since(end_ms: i64, outcomes: &[RuleOutcome]) -> Self {
@@ -43,44 +43,44 @@ impl Silence {
 impl Ruler {
     /// Skips the evaluation of the recording rules if the tenant still has no profiles, and returns how long to wait until the next time
     /// window is due. Otherwise returns `None`, and normal evaluation resumes.
-    pub(super) async fn skip_silence(&self, tenant: &TenantId, progress: &mut Progress) -> Option<Duration> {
-        let mut silence = progress.silence.take()?;
+    pub(super) async fn skip_idle_windows(&self, tenant: &TenantId, progress: &mut Progress) -> Option<Duration> {
+        let mut idle = progress.idle.take()?;
         let delivered = progress.delivered.as_mut()?;
         // Resume normal evaluation if the configuration has a new rule. Such a rule starts to apply only when an evaluation first sees it,
         // so skipping would delay its start.
         let limits = self.limits.for_tenant(tenant);
-        if !limits.recording_rules.iter().all(|(id, _)| silence.static_ids.iter().any(|known| known == id)) {
+        if !limits.recording_rules.iter().all(|(id, _)| idle.static_ids.iter().any(|known| known == id)) {
             return None;
         }
         let interval_ms = self.schedule.interval_ms;
         let end_ms = self.schedule.newest_due_ms(self.now_ms());
-        if end_ms > silence.presumed_ms {
+        if end_ms > idle.presumed_ms {
             // Check the catalog early enough. If the skipped time windows turn out to have profiles, they must still be within
             // `recording-rules.catch-up`, so that they can be evaluated.
-            let age_ms = end_ms - silence.confirmed_ms;
+            let age_ms = end_ms - idle.confirmed_ms;
             let is_confirmed = age_ms >= PRESUMED_MS_MAX || age_ms + interval_ms >= self.schedule.catch_up_ms / 2;
             let query =
-                ProfileAbsenceQuery { tenant: tenant.clone(), start_ms: silence.confirmed_ms, end_ms, is_confirmed };
+                ProfileAbsenceQuery { tenant: tenant.clone(), start_ms: idle.confirmed_ms, end_ms, is_confirmed };
             if !self.is_silent(query).await {
                 return None;
             }
-            let windows = u64::try_from((end_ms - silence.presumed_ms) / interval_ms).unwrap_or_default();
-            self.metrics.evaluations.with_label_values(&["empty"]).inc_by(windows * silence.rules);
-            silence.presumed_ms = end_ms;
+            let windows = u64::try_from((end_ms - idle.presumed_ms) / interval_ms).unwrap_or_default();
+            self.metrics.evaluations.with_label_values(&["empty"]).inc_by(windows * idle.rules);
+            idle.presumed_ms = end_ms;
             if is_confirmed {
-                silence.confirmed_ms = end_ms;
+                idle.confirmed_ms = end_ms;
                 delivered.end_ms = Some(end_ms);
                 delivered.may_be_behind = false;
             }
         }
         self.unsent.lock().remove(tenant);
-        let pause = self.pause_until(silence.presumed_ms + interval_ms + self.schedule.delay_ms);
-        progress.silence = Some(silence);
+        let pause = self.pause_until(idle.presumed_ms + interval_ms + self.schedule.delay_ms);
+        progress.idle = Some(idle);
         Some(pause)
     }
 
     async fn is_silent(&self, query: ProfileAbsenceQuery) -> bool {
-        let _turn = self.turns.acquire().await;
+        let _permit = self.permits.acquire().await;
         tokio::select! {
             biased;
             is_silent = self.evaluator.querier.is_silent(query) => is_silent,

@@ -11,7 +11,7 @@ use crate::limits::{QueryLimits, TenantLimits};
 
 /// Records that a query's range was shortened, because it starts before the oldest readable data. `Display` writes a notice for the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RangeCut {
+pub struct RangeClamp {
     now: TimestampMs,
     end: i64,
     /// The maximum age of data that may be read. The start of the query's range was moved forward to this age.
@@ -28,7 +28,7 @@ fn subtract(now: TimestampMs, age: Duration) -> i64 {
     now.0.saturating_sub(i64::try_from(age.as_millis()).unwrap_or(i64::MAX))
 }
 
-impl RangeCut {
+impl RangeClamp {
     /// Checks whether the look-back limit or the retention shortens a query's range.
     ///
     /// Returns `None` if only a negligible part of the range is lost. For example, a query for the last 30 days with a retention of 30 days
@@ -69,7 +69,7 @@ impl RangeCut {
     }
 }
 
-impl fmt::Display for RangeCut {
+impl fmt::Display for RangeClamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let limit = format_duration(self.lookback);
         let oldest = subtract(self.now, self.lookback);
@@ -92,7 +92,7 @@ impl fmt::Display for RangeCut {
 
 /// Builds one notice for the user from two optional ones: that the query's range was shortened, and that part of it is stored as hourly
 /// sums.
-pub fn join(cut: Option<RangeCut>, sums: Option<String>) -> Option<String> {
+pub fn join(cut: Option<RangeClamp>, sums: Option<String>) -> Option<String> {
     cut.map(|cut| cut.to_string()).into_iter().chain(sums).reduce(|cut, sums| format!("{cut} {sums}"))
 }
 
@@ -108,7 +108,8 @@ mod tests {
     const NOW: i64 = 1_795_363_200_000;
 
     fn sentence(limits: &Limits, start_ago: i64, end_ago: i64) -> Option<String> {
-        let cut = RangeCut::check(NOW - start_ago, NOW - end_ago, TimestampMs(NOW), &QueryLimits::from_limits(limits));
+        let cut =
+            RangeClamp::check(NOW - start_ago, NOW - end_ago, TimestampMs(NOW), &QueryLimits::from_limits(limits));
         cut.map(|cut| cut.to_string())
     }
 

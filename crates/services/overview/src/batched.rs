@@ -1,7 +1,7 @@
 //! Asks once for many services (docs/design/findings.md#asking-once).
 //!
 //! The detectors of a batch of services run side by side, and each asks as if it were alone. Their queries wait until every detector
-//! waits. Those that differ only in their service then run as one *joint query*, and `split` gives each service its part of the answer.
+//! waits. Those that differ only in their service then run as one *batched query*, and `split` gives each service its part of the answer.
 
 mod split;
 #[cfg(test)]
@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_query_frontend::QueryFrontend;
-use flamelake_query_frontend::waiting_room::{Question, Seat, WaitingRoom};
+use flamelake_query_frontend::batcher::{BatcherHandle, PendingQuery, QueryBatcher};
 use flamelake_query_model::query::{PartialResult, Query};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 use futures::{StreamExt as _, stream};
@@ -26,36 +26,36 @@ const AT_ONCE: usize = 2;
 
 /// Runs the queries of one check of a tenant.
 #[derive(Debug)]
-pub(crate) struct JointQueries {
+pub(crate) struct BatchedQueries {
     api: QueryFrontend,
     tenant: TenantId,
-    room: Arc<WaitingRoom>,
+    batcher: Arc<QueryBatcher>,
     /// The answers that concern no single service, by the keys of their queries.
     of_tenant: Mutex<HashMap<u64, PartialResult>>,
     hasher: RandomState,
 }
 
-impl JointQueries {
+impl BatchedQueries {
     pub(crate) fn new(api: &QueryFrontend, tenant: &TenantId) -> Self {
         Self {
             api: api.clone(),
             tenant: tenant.clone(),
-            room: WaitingRoom::new(AT_ONCE),
+            batcher: QueryBatcher::new(AT_ONCE),
             of_tenant: Mutex::default(),
             hasher: RandomState::new(),
         }
     }
 
-    pub(crate) fn add_seat(&self) -> Arc<Seat> {
-        self.room.add_seat()
+    pub(crate) fn add_handle(&self) -> Arc<BatcherHandle> {
+        self.batcher.add_handle()
     }
 
-    /// Answers the questions of all seats, until the last one is dropped.
+    /// Answers the pending queries of all handles, until the last one is dropped.
     pub(crate) async fn serve(&self) {
-        while let Some(questions) = self.room.wait_for_questions().await {
-            let mut groups = BTreeMap::<u64, Vec<Question>>::new();
-            for question in questions {
-                groups.entry(self.make_key(&question.query)).or_default().push(question);
+        while let Some(batch) = self.batcher.wait_for_batch().await {
+            let mut groups = BTreeMap::<u64, Vec<PendingQuery>>::new();
+            for pending in batch {
+                groups.entry(self.make_key(&pending.query)).or_default().push(pending);
             }
             let answers = Vec::from_iter(groups.into_iter().map(|(key, group)| self.answer(key, group)));
             stream::iter(answers).buffer_unordered(AT_ONCE).count().await;
@@ -67,30 +67,30 @@ impl JointQueries {
         self.hasher.hash_one((find_service(query).is_some(), to_common_form(query)))
     }
 
-    async fn answer(&self, key: u64, mut group: Vec<Question>) {
+    async fn answer(&self, key: u64, mut group: Vec<PendingQuery>) {
         if group.len() > 1 && find_service(&group[0].query).is_some() {
             group = self.answer_jointly(group).await;
         }
-        for Question { query, reply } in group {
+        for PendingQuery { query, reply } in group {
             drop(reply.send(self.answer_alone(key, query).await));
         }
     }
 
-    /// Returns the questions that must be asked alone, so that one service that is too large or damaged does not fail the others.
-    async fn answer_jointly(&self, group: Vec<Question>) -> Vec<Question> {
-        let queries = Vec::from_iter(group.iter().map(|question| &question.query));
-        let Some(joint) = join_queries(&queries) else { return group };
-        let parts = match self.run(joint).await {
+    /// Returns the pending queries that must be asked alone, so that one service that is too large or damaged does not fail the others.
+    async fn answer_jointly(&self, group: Vec<PendingQuery>) -> Vec<PendingQuery> {
+        let queries = Vec::from_iter(group.iter().map(|pending| &pending.query));
+        let Some(batched) = join_queries(&queries) else { return group };
+        let parts = match self.run(batched).await {
             Ok(result) => split_result(&queries, result),
             Err(error) if error.code == ErrorCode::Unavailable => vec![Part::Answer(Err(error)); group.len()],
             Err(_) => return group,
         };
         let mut alone = Vec::new();
-        for (question, part) in group.into_iter().zip(parts) {
+        for (pending, part) in group.into_iter().zip(parts) {
             match part {
-                Part::Answer(answer) => drop(question.reply.send(answer)),
-                Part::AskAgain => self.room.add_question(question),
-                Part::AskAlone => alone.push(question),
+                Part::Answer(answer) => drop(pending.reply.send(answer)),
+                Part::AskAgain => self.batcher.add_pending(pending),
+                Part::AskAlone => alone.push(pending),
             }
         }
         alone

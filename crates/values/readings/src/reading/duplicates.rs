@@ -19,7 +19,7 @@ const NAMED_MAX: usize = 5;
 type Profiler<'a> = (usize, [&'a str; WellKnownLabelKind::Profiler.label_names().len()]);
 
 /// Returns a warning if some processes seem to be measured twice.
-pub(super) fn twins_note(processes: &[ProcessPushHistory]) -> Option<QueryResultCaveat> {
+pub(super) fn duplicates_note(processes: &[ProcessPushHistory]) -> Option<QueryResultCaveat> {
     let first = profiler(processes.first()?);
     if processes.iter().all(|process| profiler(process) == first) {
         return None;
@@ -36,7 +36,7 @@ pub(super) fn twins_note(processes: &[ProcessPushHistory]) -> Option<QueryResult
     for by_profiler in neighbours.values() {
         let lists: Vec<&Vec<&ProcessPushHistory>> = by_profiler.values().take(COMPARED_MAX).collect();
         for (at, one) in lists.iter().enumerate().flat_map(|(at, list)| list.iter().map(move |one| (at, one))) {
-            for other in lists[at + 1..].iter().copied().flatten().filter(|other| are_twins(one, other)) {
+            for other in lists[at + 1..].iter().copied().flatten().filter(|other| are_duplicates(one, other)) {
                 services.extend([service(one), service(other)]);
             }
         }
@@ -65,7 +65,7 @@ fn place(process: &ProcessPushHistory) -> Option<&str> {
     Pod.find_label_value(&process.labels).or_else(|| Host.find_label_value(&process.labels))
 }
 
-fn are_twins(one: &ProcessPushHistory, other: &ProcessPushHistory) -> bool {
+fn are_duplicates(one: &ProcessPushHistory, other: &ProcessPushHistory) -> bool {
     let agrees = |meaning: WellKnownLabelKind| {
         Some(meaning.find_label_value(&one.labels)? == meaning.find_label_value(&other.labels)?)
     };

@@ -1,7 +1,7 @@
 //! Decides which blocks are read at the same time.
 //!
-//! A query waits for the turn of its first block, and tenants get those fairly. It reads further blocks only if a turn is free at once,
-//! and the memory too. They never take all turns, or each small query would wait until a block of a large one is done.
+//! A query waits for the permit of its first block, and tenants get those fairly. It reads further blocks only if a permit is free at once,
+//! and the memory too. They never take all permits, or each small query would wait until a block of a large one is done.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,16 +18,16 @@ pub const MEMORY_PER_BLOCK_READ_BYTES: u64 = 32 << 20;
 /// How long a measurement of the process's memory is reused. Measuring takes a tenth of the time of a small query.
 const MEASURE_EVERY: Duration = Duration::from_millis(10);
 
-/// One in so many turns is left for the first blocks of queries.
+/// One in so many permits is left for the first blocks of queries.
 const RESERVED_SHARE: usize = 4;
 
-/// The turns of a store-gateway.
+/// Limits how many blocks a store-gateway reads at the same time.
 #[derive(Debug)]
-pub(crate) struct BlockTurns {
-    turns: FairSemaphore<TenantId>,
+pub(crate) struct BlockPermits {
+    permits: FairSemaphore<TenantId>,
     /// While this many blocks are being read, no query gets a further one.
     shared_max: usize,
-    /// Each [`BlockTurn`] holds a clone, so the count of references tells how many blocks are being read.
+    /// Each [`BlockPermit`] holds a clone, so the count of references tells how many blocks are being read.
     reads: Arc<()>,
     memory: MemoryPressure,
     clock: SharedClock,
@@ -42,15 +42,15 @@ struct Measurement {
 
 /// The right to read one block, until it is dropped.
 #[derive(Debug)]
-pub(crate) struct BlockTurn {
-    _turn: FairPermit<TenantId>,
+pub(crate) struct BlockPermit {
+    _permit: FairPermit<TenantId>,
     _counted: Arc<()>,
 }
 
-impl BlockTurns {
+impl BlockPermits {
     pub(crate) fn new(blocks_max: usize, memory: MemoryPressure, clock: SharedClock) -> Self {
         Self {
-            turns: FairSemaphore::new(blocks_max),
+            permits: FairSemaphore::new(blocks_max),
             shared_max: blocks_max - blocks_max / RESERVED_SHARE,
             reads: Arc::default(),
             memory,
@@ -59,17 +59,17 @@ impl BlockTurns {
         }
     }
 
-    /// Waits for the turn of a query that reads no other block. It comes even if memory is short, so that every query makes progress.
-    pub(crate) async fn take_first(&self, tenant: &TenantId) -> BlockTurn {
-        BlockTurn { _turn: self.turns.acquire(tenant).await, _counted: Arc::clone(&self.reads) }
+    /// Waits for the permit of a query that reads no other block. It comes even if memory is short, so that every query makes progress.
+    pub(crate) async fn take_first(&self, tenant: &TenantId) -> BlockPermit {
+        BlockPermit { _permit: self.permits.acquire(tenant).await, _counted: Arc::clone(&self.reads) }
     }
 
-    /// Takes the turn of a further block, if there is room for it now.
-    pub(crate) fn try_take_further(&self) -> Option<BlockTurn> {
+    /// Takes the permit of a further block, if there is room for it now.
+    pub(crate) fn try_take_further(&self) -> Option<BlockPermit> {
         let counted = Arc::clone(&self.reads);
         let reads = Arc::strong_count(&counted) - 1;
         let has_room = reads <= self.shared_max && reads <= self.fitting();
-        Some(BlockTurn { _turn: has_room.then(|| self.turns.try_acquire())??, _counted: counted })
+        Some(BlockPermit { _permit: has_room.then(|| self.permits.try_acquire())??, _counted: counted })
     }
 
     /// How many reads fit into the free memory. An ingester or uploads in the same process may use most of it.
@@ -98,12 +98,12 @@ mod tests {
         let memory = MemoryPressure::with_limit_and_usage_probe(3 * MEMORY_PER_BLOCK_READ_BYTES, || {
             Some(MEMORY_PER_BLOCK_READ_BYTES)
         });
-        let turns = BlockTurns::new(16, memory, FakeClock::default().to_shared_clock());
-        let first_query = [turns.take_first(&TenantId::anonymous()).await, turns.try_take_further().unwrap()];
-        let _second_query = turns.take_first(&TenantId::anonymous()).await;
-        assert!(turns.try_take_further().is_none());
+        let permits = BlockPermits::new(16, memory, FakeClock::default().to_shared_clock());
+        let first_query = [permits.take_first(&TenantId::anonymous()).await, permits.try_take_further().unwrap()];
+        let _second_query = permits.take_first(&TenantId::anonymous()).await;
+        assert!(permits.try_take_further().is_none());
         drop(first_query);
-        assert!(turns.try_take_further().is_some());
+        assert!(permits.try_take_further().is_some());
     }
 
     #[test]
@@ -114,11 +114,11 @@ mod tests {
         let memory = MemoryPressure::with_limit_and_usage_probe(MEMORY_PER_BLOCK_READ_BYTES, move || {
             Some(seen.load(Ordering::Relaxed))
         });
-        let turns = BlockTurns::new(16, memory, clock.to_shared_clock());
-        assert!(turns.try_take_further().is_some());
+        let permits = BlockPermits::new(16, memory, clock.to_shared_clock());
+        assert!(permits.try_take_further().is_some());
         used.store(1, Ordering::Relaxed);
-        assert!(turns.try_take_further().is_some());
+        assert!(permits.try_take_further().is_some());
         clock.advance(MEASURE_EVERY);
-        assert!(turns.try_take_further().is_none());
+        assert!(permits.try_take_further().is_none());
     }
 }

@@ -1,7 +1,7 @@
 //! Matches the function names of a service's blocks with each other once, and not in every query.
 //!
-//! The tries of one service have mostly the same names. The first such list of names is the *kin* of the others, which remember its id for
-//! each of their names. A merge then looks up the text of each name only once. A wrong guess at the kin costs time, and changes no result.
+//! The tries of one service have mostly the same names. The first such list of names is the *base list* of the others, which remember its id for
+//! each of their names. A merge then looks up the text of each name only once. A wrong guess at the base list costs time, and changes no result.
 
 use std::cmp::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -15,9 +15,9 @@ const LISTS_MAX: usize = 64;
 const PROBES: usize = 16;
 const MISSING: NameId = NameId::MAX;
 
-/// What a list of names remembers about its kin.
+/// What a list of names remembers about its base list.
 #[derive(Debug, Default)]
-pub(super) struct Kinship(Mutex<Role>);
+pub(super) struct BaseListLink(Mutex<Role>);
 
 #[derive(Debug, Default)]
 enum Role {
@@ -28,22 +28,22 @@ enum Role {
     Matched(Weak<NameList>, Arc<[NameId]>),
 }
 
-impl Kinship {
+impl BaseListLink {
     fn lock(&self) -> MutexGuard<'_, Role> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The kin of one of the lists of a merge.
+/// The base list of one of the lists of a merge.
 #[derive(Clone, Debug)]
-pub(in crate::top_k) struct Kin {
+pub(in crate::top_k) struct BaseList {
     position: u32,
     /// `None` if both are the same list.
     ids: Option<Arc<[NameId]>>,
 }
 
-impl Kin {
-    /// Returns the position of the kin among the lists, and its id for a name. `None` if it lacks that name.
+impl BaseList {
+    /// Returns the position of the base list among the lists, and its id for a name. `None` if it lacks that name.
     #[inline]
     pub(in crate::top_k) fn find(&self, name: NameId) -> Option<(u32, NameId)> {
         let id = self.ids.as_ref().map_or(name, |ids| ids[name as usize]);
@@ -51,17 +51,17 @@ impl Kin {
     }
 }
 
-/// Finds the kin of each list. A list is `None` if no later query will have it, so that matching it would not pay.
-pub(in crate::top_k) fn find_kin(lists: &[Option<&Arc<NameList>>]) -> Vec<Option<Kin>> {
+/// Finds the base list of each list. A list is `None` if no later query will have it, so that matching it would not pay.
+pub(in crate::top_k) fn find_base_lists(lists: &[Option<&Arc<NameList>>]) -> Vec<Option<BaseList>> {
     let mut found = vec![None; lists.len()];
     let mut lasting = Vec::from_iter((0_u32..).zip(lists).filter_map(|(position, list)| Some((position, (*list)?))));
     if !(2..=LISTS_MAX).contains(&lasting.len()) {
         return found;
     }
-    lasting.sort_by_cached_key(|(_, list)| !matches!(*list.kinship.lock(), Role::First));
+    lasting.sort_by_cached_key(|(_, list)| !matches!(*list.base_list.lock(), Role::First));
     let mut firsts = Vec::new();
     for (position, list) in lasting {
-        found[position as usize] = choose_kin(list, &firsts);
+        found[position as usize] = choose_base_list(list, &firsts);
         if found[position as usize].is_none() {
             firsts.push((position, list));
         }
@@ -69,18 +69,18 @@ pub(in crate::top_k) fn find_kin(lists: &[Option<&Arc<NameList>>]) -> Vec<Option
     found
 }
 
-fn choose_kin(list: &Arc<NameList>, firsts: &[(u32, &Arc<NameList>)]) -> Option<Kin> {
+fn choose_base_list(list: &Arc<NameList>, firsts: &[(u32, &Arc<NameList>)]) -> Option<BaseList> {
     let find = |address| firsts.iter().find(|(_, first)| Arc::as_ptr(first) == address).map(|(position, _)| *position);
     // The sides of a diff, and the groups of one weight, can have the same partition.
     if let Some(position) = find(Arc::as_ptr(list)) {
-        return Some(Kin { position, ids: None });
+        return Some(BaseList { position, ids: None });
     }
-    let mut role = list.kinship.lock();
+    let mut role = list.base_list.lock();
     match &*role {
         Role::First => return None,
-        Role::Matched(kin, ids) => {
-            if let Some(position) = find(kin.as_ptr()) {
-                return Some(Kin { position, ids: Some(Arc::clone(ids)) });
+        Role::Matched(base, ids) => {
+            if let Some(position) = find(base.as_ptr()) {
+                return Some(BaseList { position, ids: Some(Arc::clone(ids)) });
             }
         }
         Role::Unknown => {}
@@ -91,7 +91,7 @@ fn choose_kin(list: &Arc<NameList>, firsts: &[(u32, &Arc<NameList>)]) -> Option<
     };
     let ids = match_names(list, first);
     *role = Role::Matched(Arc::downgrade(first), Arc::clone(&ids));
-    Some(Kin { position: *position, ids: Some(ids) })
+    Some(BaseList { position: *position, ids: Some(ids) })
 }
 
 fn are_alike(list: &NameList, other: &NameList) -> bool {
@@ -131,8 +131,8 @@ mod tests {
         let [other, first, later] = [&["x", "y"][..], &["c", "a", "b", "e"], &["b", "d", "a", "e"]]
             .map(|names| Arc::new(NameList::from_names(names)));
         let describe = |lists: &[Option<&Arc<NameList>>]| {
-            let names_of = |kin: Kin| [0, 1, 2, 3].map(|name| kin.find(name));
-            Vec::from_iter(find_kin(lists).into_iter().map(|kin| kin.map(names_of)))
+            let names_of = |base: BaseList| [0, 1, 2, 3].map(|name| base.find(name));
+            Vec::from_iter(find_base_lists(lists).into_iter().map(|base| base.map(names_of)))
         };
         let in_first = |position| Some([Some((position, 2)), None, Some((position, 1)), Some((position, 3))]);
         assert_eq!(describe(&[Some(&other), Some(&first), Some(&later)]), [None, None, in_first(1)]);

@@ -11,7 +11,7 @@ const UNTIMED_PROFILE_NS_MAX: f64 = 86_400e9;
 
 /// The CPU time in some profiles of one process.
 #[derive(Clone, Copy, Debug)]
-pub struct CpuClaim {
+pub struct ReportedCpuTime {
     /// The sum of the CPU time, in nanoseconds.
     pub cpu_ns: f64,
     /// The sum of the profiles' durations, in nanoseconds. 0 = unknown.
@@ -20,7 +20,7 @@ pub struct CpuClaim {
     pub profiles: u64,
 }
 
-impl CpuClaim {
+impl ReportedCpuTime {
     /// Returns a warning if the CPU time is implausible. It is the rest of a sentence whose subject is the profile.
     pub fn warn_if_implausible(self) -> Option<String> {
         let amount = if self.duration_ns > 0 {
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     fn warn(cpu_seconds: f64, duration_ns: i64, profiles: u64) -> String {
-        CpuClaim { cpu_ns: cpu_seconds * 1e9, duration_ns, profiles }.warn_if_implausible().unwrap_or_default()
+        ReportedCpuTime { cpu_ns: cpu_seconds * 1e9, duration_ns, profiles }.warn_if_implausible().unwrap_or_default()
     }
 
     #[test]

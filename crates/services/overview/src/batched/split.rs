@@ -13,7 +13,7 @@ use flamelake_query_model::coverage::Coverage;
 use flamelake_query_model::function_series::FunctionSeriesResult;
 use flamelake_query_model::query::{Kind, PartialResult, Query};
 
-/// What a joint result means for one of its queries.
+/// What a batched result means for one of its queries.
 #[derive(Clone, Debug)]
 pub(super) enum Part {
     Answer(Result<PartialResult, StatusError>),
@@ -49,10 +49,11 @@ pub(super) fn to_common_form(query: &Query) -> Query {
 /// The `queries` must have the same common form. Returns `None` if their result could not be split.
 pub(super) fn join_queries(queries: &[&Query]) -> Option<Query> {
     let services = Vec::from_iter(queries.iter().filter_map(|query| find_service(query)));
-    let mut joint = to_common_form(queries.first().filter(|_| BTreeSet::from_iter(&services).len() == queries.len())?);
-    joint.selection = restrict_to_services(&joint.selection, MatchOp::Matches, &services).ok()?;
+    let mut batched =
+        to_common_form(queries.first().filter(|_| BTreeSet::from_iter(&services).len() == queries.len())?);
+    batched.selection = restrict_to_services(&batched.selection, MatchOp::Matches, &services).ok()?;
     let lacks_service = |names: &[String]| names.iter().all(|name| name != SERVICE_NAME);
-    match &mut joint.kind {
+    match &mut batched.kind {
         Kind::Coverage(kind) => queries.iter().for_each(|query| kind.sample_labels.merge(list_sample_labels(query))),
         Kind::Table(kind) if !kind.is_by_service => kind.is_by_service = true,
         Kind::FunctionSeries(kind) if lacks_service(&kind.group_by) => {
@@ -65,7 +66,7 @@ pub(super) fn join_queries(queries: &[&Query]) -> Option<Query> {
         Kind::LabelSets(kind) => kind.names.push(SERVICE_NAME.to_owned()),
         _ => return None,
     }
-    Some(joint)
+    Some(batched)
 }
 
 fn list_sample_labels(query: &Query) -> SampleLabelNamesByService {
@@ -81,7 +82,7 @@ fn find_function_names(query: &Query) -> Option<&BTreeSet<String>> {
     if let FunctionSelector::Names(names) = &kind.functions { Some(names) } else { None }
 }
 
-/// Returns one part for each of the `queries`, from the result of their joint query.
+/// Returns one part for each of the `queries`, from the result of their batched query.
 pub(super) fn split_result(queries: &[&Query], result: PartialResult) -> Vec<Part> {
     let places = Places { queries, by_service: queries.iter().filter_map(|it| find_service(it)).zip(0..).collect() };
     match result {

@@ -67,7 +67,7 @@ impl MachineProcess {
 
 /// The properties of a series by which queries select it, and compute its rates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SeriesTraits {
+pub struct SeriesProperties {
     /// The profile type, also of a series of empty profiles.
     pub profile_type: ProfileTypeHash,
     /// Whether the series holds [empty profiles](empty_profile).
@@ -88,7 +88,7 @@ pub struct SeriesTraits {
     pub unweighted_process: Option<MachineProcess>,
 }
 
-impl SeriesTraits {
+impl SeriesProperties {
     /// Works out the traits of the series with these labels.
     pub fn from_labels(labels: &Labels) -> Self {
         let sender = SenderKind::from_labels(labels);
@@ -128,7 +128,7 @@ mod tests {
     fn only_a_profiler_of_a_machine_has_labels_of_threads() {
         let list = |profiler: &str| {
             let labels = [("pyroscope_spy", profiler), ("thread.id", "7"), ("thread.name", "gc"), ("pod", "a")];
-            Vec::from_iter(SeriesTraits::from_labels(&Labels::from_pairs(labels)).thread_labels.list_names())
+            Vec::from_iter(SeriesProperties::from_labels(&Labels::from_pairs(labels)).thread_labels.list_names())
         };
         assert_eq!(list("ebpf"), ["thread.id", "thread.name"]);
         assert_eq!(list("javaspy"), [""; 0]);
@@ -139,7 +139,7 @@ mod tests {
         let find = |more: &[(&'static str, &'static str)]| {
             let labels =
                 [("pyroscope_spy", "ebpf"), ("pod", "a"), ("process.pid", "7")].into_iter().chain(more.to_vec());
-            SeriesTraits::from_labels(&Labels::from_pairs(labels)).unweighted_process
+            SeriesProperties::from_labels(&Labels::from_pairs(labels)).unweighted_process
         };
         assert_eq!(find(&[("thread.id", "8"), ("span_name", "GET /")]), find(&[]));
         for other in [("pod", "b"), ("process.pid", "8"), ("service_name", "shop")] {
@@ -152,8 +152,8 @@ mod tests {
     #[test]
     fn a_series_of_empty_profiles_keeps_its_type() {
         let labels = Labels::from_pairs([(label_name::PROFILE_TYPE, CPU)]);
-        let empty = SeriesTraits::from_labels(&empty_profile::with_empty_profile_marker(&labels));
-        assert_eq!(empty, SeriesTraits { is_empty: true, ..SeriesTraits::from_labels(&labels) });
+        let empty = SeriesProperties::from_labels(&empty_profile::with_empty_profile_marker(&labels));
+        assert_eq!(empty, SeriesProperties { is_empty: true, ..SeriesProperties::from_labels(&labels) });
         assert_eq!(empty.profile_type, ProfileTypeHash::new(CPU));
     }
 }

@@ -1,4 +1,4 @@
-//! Tests the waiting and the splitting against a model of a store. `scripts/check/scorecard.py` compares joint queries of real profiles with
+//! Tests the waiting and the splitting against a model of a store. `scripts/check/scorecard.py` compares batched queries of real profiles with
 //! single ones.
 
 use std::collections::BTreeSet;
@@ -91,17 +91,17 @@ async fn count_queries(services: &[&str], list_queries: impl Fn(&str) -> Vec<Que
         counted.fetch_add(1, Ordering::Relaxed);
         answer_from_model(query)
     });
-    let joint = JointQueries::new(&api, &TenantId::anonymous());
-    let ask = async |seat: Arc<Seat>, queries: Vec<Query>| {
+    let batched = BatchedQueries::new(&api, &TenantId::anonymous());
+    let ask = async |handle: Arc<BatcherHandle>, queries: Vec<Query>| {
         for query in queries {
             let alone = answer_from_model(&query);
             let expected = if alone.stats.excluded.is_empty() { Ok(alone.result) } else { Err(ErrorCode::DataLoss) };
-            let answer = seat.ask(query).await.map_err(|error| error.code);
+            let answer = handle.ask(query).await.map_err(|error| error.code);
             assert_eq!(format!("{answer:?}"), format!("{expected:?}"));
         }
     };
-    let detectors = Vec::from_iter(services.iter().map(|service| ask(joint.add_seat(), list_queries(service))));
-    tokio::join!(join_all(detectors), joint.serve());
+    let detectors = Vec::from_iter(services.iter().map(|service| ask(batched.add_handle(), list_queries(service))));
+    tokio::join!(join_all(detectors), batched.serve());
     count.load(Ordering::Relaxed)
 }
 
