@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use crate::normalise_key;
-use crate::pyroscope::{Counterpart, find_counterpart};
+use crate::pyroscope::{Equivalent, find_counterpart};
 
 /// A typo has at most this many wrong, missing or swapped characters.
 const TYPO_EDITS_MAX: usize = 2;
@@ -37,9 +37,9 @@ impl KeyAdvice {
         let name = normalise_key(written);
         let respell = |key: &str| if written.contains('_') { key.replace('-', "_") } else { key.to_owned() };
         Some(match find_counterpart(&name) {
-            Some(Counterpart::Key(key)) => Self::Replace(respell(fit_to_place(key, &name, names))),
-            Some(Counterpart::NotNeeded(reason)) => Self::NotNeeded(reason),
-            Some(Counterpart::Unsupported(difference)) => Self::Unsupported(difference),
+            Some(Equivalent::Key(key)) => Self::Replace(respell(fit_to_place(key, &name, names))),
+            Some(Equivalent::NotNeeded(reason)) => Self::NotNeeded(reason),
+            Some(Equivalent::Unsupported(difference)) => Self::Unsupported(difference),
             None => Self::Typo(respell(find_mistyped(&name, names).or_else(|| find_misplaced(&name, names))?)),
         })
     }

@@ -2,11 +2,11 @@
 //!
 //! Such keys are refused, not translated, because few of them mean exactly the same as their counterpart.
 
-use self::Counterpart::{Key, NotNeeded, Unsupported};
+use self::Equivalent::{Key, NotNeeded, Unsupported};
 
 /// What Flamelake has in place of a key of Pyroscope.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Counterpart {
+pub(crate) enum Equivalent {
     /// This key does the job. A limit of tenants has the form `limits.NAME`.
     Key(&'static str),
     /// The key can be removed, for this reason.
@@ -18,7 +18,7 @@ pub(crate) enum Counterpart {
 /// Names in YAML and names of flags, normalised and separated by spaces. A `*` stands for any text. The first match counts. A
 /// `*` must not cover a key that the user could need, because the advice would be to remove it.
 #[rustfmt::skip]
-const TABLE: &[(&str, Counterpart)] = &[
+const TABLE: &[(&str, Equivalent)] = &[
     // Retention and disks.
     ("limits.compactor-blocks-retention-period compactor.blocks-retention-period compactor.retention-period retention limits.retention",
         Key("limits.retention-period")),
@@ -170,10 +170,10 @@ const TABLE: &[(&str, Counterpart)] = &[
 ];
 
 /// Looks up a normalised name. Limits are also found without `limits.`, as they are written in the overrides of a tenant.
-pub(crate) fn find_counterpart(name: &str) -> Option<Counterpart> {
+pub(crate) fn find_counterpart(name: &str) -> Option<Equivalent> {
     let find = |name: &str| {
         let row = TABLE.iter().find(|(patterns, _)| patterns.split(' ').any(|pattern| is_match(pattern, name)));
-        row.map(|(_, counterpart)| *counterpart)
+        row.map(|(_, equivalent)| *equivalent)
     };
     find(name).or_else(|| find(&format!("limits.{name}")))
 }
@@ -190,9 +190,9 @@ mod tests {
 
     #[test]
     fn no_row_is_hidden_by_an_earlier_one() {
-        for (patterns, counterpart) in TABLE {
+        for (patterns, equivalent) in TABLE {
             for pattern in patterns.split(' ') {
-                assert_eq!(find_counterpart(&pattern.replace('*', "x")), Some(*counterpart), "{pattern}");
+                assert_eq!(find_counterpart(&pattern.replace('*', "x")), Some(*equivalent), "{pattern}");
             }
         }
     }

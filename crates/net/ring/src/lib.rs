@@ -16,7 +16,7 @@
 //! - An *incarnation* is one run of a member's process. A process is *superseded* when another one registers under its id.
 //! - The *epoch* is a counter that rises whenever a member registers or is removed.
 
-mod spread;
+mod sharding_rule;
 mod member;
 mod storage;
 mod key;
@@ -26,7 +26,7 @@ mod snapshot;
 mod config;
 mod ring;
 mod membership;
-mod presence;
+mod liveness;
 mod reader;
 mod view;
 mod shared;
@@ -51,8 +51,8 @@ pub use membership::{IngesterReadOnlyStatus, LocalMemberRegistration, MemberIden
 pub use memory::InMemoryMemberStore;
 pub use page::{build_ring_report, ring_admin_routes};
 pub use ring::{ForgetMemberOutcome, MemberRemovalOutcome, Ring, RingDeps, RingHandle};
+pub use sharding_rule::IngesterShardingRule;
 pub use snapshot::{MemberStatus, PositionAmongCompactors, RingSnapshot};
-pub use spread::IngesterShardingRule;
 pub use storage::ClusterStorage;
 pub use store::{
     LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreKeyChange, MemberStoreSnapshot,

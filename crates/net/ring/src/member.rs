@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use ulid::Ulid;
 
-use crate::spread::IngesterShardingRule;
+use crate::sharding_rule::IngesterShardingRule;
 
 /// The version of the format in which this release stores member records.
 pub const MEMBER_FORMAT_VERSION: u32 = 1;
@@ -128,7 +128,8 @@ pub struct PublishedMemberState {
     pub stored_format: Option<u32>,
     /// The tenants and services that, according to this process, push too much data for one ingester and must be spread over several.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub spreads: Vec<IngesterShardingRule>,
+    #[serde(rename = "spreads")]
+    pub sharding_rules: Vec<IngesterShardingRule>,
 }
 
 /// The stored record of one process of the cluster. Whether the process is running is stored under a separate key ([`MemberLeaseRecord`]).

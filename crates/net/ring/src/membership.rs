@@ -308,7 +308,7 @@ impl Registrar {
             let transaction = MemberStoreTransaction { guards, writes };
             if self.store.commit(transaction).await? {
                 own.tokens = tokens;
-                self.shared.presence.begin(epoch, renewed_at);
+                self.shared.liveness.begin(epoch, renewed_at);
                 self.shared.set_own(Some((id.clone(), own.instance.incarnation)));
                 self.shared.metrics.registrations_total.inc();
                 info!(member = %id, epoch, tokens = own.tokens.len(), state = own.state.name(), "registered in the ring");
@@ -346,7 +346,7 @@ impl Registrar {
         {
             return Ok(lease);
         }
-        self.shared.presence.end();
+        self.shared.liveness.end();
         let lease = self.store.grant(self.shared.config.lease_ttl).await?;
         own.lease = Some(lease);
         Ok(lease)
@@ -400,9 +400,9 @@ impl Registrar {
                 let renewed = self.store.renew(lease).await?;
                 self.shared.record_contact();
                 if renewed {
-                    self.shared.presence.renew(renewed_at);
+                    self.shared.liveness.renew(renewed_at);
                 } else {
-                    self.shared.presence.end();
+                    self.shared.liveness.end();
                 }
                 renewed
             }
@@ -434,7 +434,7 @@ impl Registrar {
         if own.lease.is_some() && view.is_healthy(&stored.value) {
             return Ok(());
         }
-        self.shared.presence.end();
+        self.shared.liveness.end();
         let renewed_at = self.shared.now();
         let lease = self.ensure_lease(own).await?;
         let transaction = MemberStoreTransaction {
@@ -448,7 +448,7 @@ impl Registrar {
             writes: vec![MemberStoreWrite::Alive(id.clone(), self.alive(own), lease)],
         };
         if self.store.commit(transaction).await? {
-            self.shared.presence.begin(view.epoch(), renewed_at);
+            self.shared.liveness.begin(view.epoch(), renewed_at);
             info!(member = %id, "restored this process's liveness record in etcd");
         }
         // If a precondition of the transaction failed, another process changed the keys first. The next heartbeat sees that change.

@@ -14,9 +14,9 @@ use tracing::{info, warn};
 use ulid::Ulid;
 
 use crate::config::RingConfig;
+use crate::liveness::LivenessTracker;
 use crate::member::{ClusterMemberRecord, MemberId};
 use crate::metrics::Metrics;
-use crate::presence::LivenessTracker;
 use crate::snapshot::{MemberStatus, RingSnapshot};
 use crate::storage::ClusterStorage;
 use crate::view::{View, find_anomaly};
@@ -38,7 +38,7 @@ pub(crate) struct Shared {
     pub(crate) own_keys_changed: Notify,
     /// The background tasks that watch the member list and keep this process registered.
     pub(crate) tasks: BackgroundTasks,
-    pub(crate) presence: LivenessTracker,
+    pub(crate) liveness: LivenessTracker,
 }
 
 #[derive(Debug, Default)]
@@ -90,7 +90,7 @@ impl Shared {
             state: Mutex::default(),
             own_keys_changed: Notify::new(),
             tasks: BackgroundTasks::default(),
-            presence: LivenessTracker::default(),
+            liveness: LivenessTracker::default(),
         }
     }
 
@@ -119,7 +119,7 @@ impl Shared {
         let snapshot = self.snapshot();
         let is_healthy =
             state.own.as_ref().is_some_and(|(id, incarnation)| is_registered(&state.view, id, *incarnation));
-        let is_vouched_for = self.presence.guarantees_complete_snapshot(
+        let is_vouched_for = self.liveness.guarantees_complete_snapshot(
             snapshot.member_list_version(),
             self.config.lease_ttl,
             &self.clock,

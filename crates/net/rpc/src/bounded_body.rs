@@ -31,10 +31,10 @@ impl BodyBudget {
     }
 
     /// Creates the record of how much memory one request uses. The caller must keep it until the request is answered.
-    pub(crate) fn share(self: &Arc<Self>) -> Arc<BodyShare> {
+    pub(crate) fn share(self: &Arc<Self>) -> Arc<BodyReservation> {
         let permit = OnceLock::new();
         let fault = OnceLock::new();
-        Arc::new(BodyShare { budget: Arc::clone(self), memory: self.pool.new_account(), permit, fault })
+        Arc::new(BodyReservation { budget: Arc::clone(self), memory: self.pool.new_account(), permit, fault })
     }
 }
 
@@ -49,7 +49,7 @@ pub(crate) enum BodyFault {
 
 /// The memory that one request has reserved from its port's budget, and any error that occurred while its body was read.
 #[derive(Debug)]
-pub(crate) struct BodyShare {
+pub(crate) struct BodyReservation {
     budget: Arc<BodyBudget>,
     memory: RequestMemoryAccount,
     /// A body with a declared length of 1 MiB or more must reserve memory for its whole length before it is read. This is that reservation.
@@ -57,7 +57,7 @@ pub(crate) struct BodyShare {
     fault: OnceLock<BodyFault>,
 }
 
-impl BodyShare {
+impl BodyReservation {
     /// The first error that occurred while the body was read, if any.
     pub(crate) fn fault(&self) -> Option<BodyFault> {
         self.fault.get().copied()
@@ -95,7 +95,7 @@ impl std::fmt::Debug for ReadState {
 #[derive(Debug)]
 pub(crate) struct BoundedBody<B> {
     body: B,
-    share: Arc<BodyShare>,
+    share: Arc<BodyReservation>,
     start: ReadState,
     is_timed: bool,
     idle: Option<Pin<Box<Sleep>>>,
@@ -110,7 +110,7 @@ impl<B> BoundedBody<B> {
     ///
     /// gRPC bodies on HTTP/2 get no time limits, because a stream may legitimately be idle, and pings detect dead peers. HTTP/1.1 has no
     /// pings, so the time limits apply there even with a gRPC content type.
-    pub(crate) fn new(body: B, share: Arc<BodyShare>, version: Version, headers: &HeaderMap) -> Self {
+    pub(crate) fn new(body: B, share: Arc<BodyReservation>, version: Version, headers: &HeaderMap) -> Self {
         let content_type = headers.get(header::CONTENT_TYPE);
         let grpc = content_type.is_some_and(|text| text.as_bytes().starts_with(b"application/grpc"));
         let start = ReadState::NotStarted;

@@ -16,7 +16,7 @@ use prometheus::Histogram;
 use tracing::field::Empty;
 use tracing::{Instrument as _, Span};
 
-use crate::bounded_body::{BodyFault, BodyShare};
+use crate::bounded_body::{BodyFault, BodyReservation};
 use crate::metrics::{DURATION_SECONDS, GaugeGuard, ServerMetrics};
 use crate::{HttpError, connect};
 
@@ -33,7 +33,7 @@ pub(crate) async fn measure<F: Future<Output = Response<Body>>>(
     let received = metrics.values.request_bytes.with_label_values(&[method, route]);
     let started = metrics.clock.monotonic();
     let span = request_span(&request, method, route);
-    let share = request.extensions().get::<Arc<BodyShare>>().cloned();
+    let share = request.extensions().get::<Arc<BodyReservation>>().cloned();
 
     let response = next(request.map(|body| Body::new(CountedBody::new(body, received)))).instrument(span.clone()).await;
     let response = match share.as_ref().map(|share| (share.memory().first_reservation_error(), share.fault())) {

@@ -118,7 +118,7 @@ impl Compactor {
                 permits_min = SMALL_MERGES;
                 continue;
             }
-            let Some(_room) = self.claim_room_for_merge(&state, &task).await? else {
+            let Some(_room) = self.reserve_space_for_merge(&state, &task).await? else {
                 // A smaller merge may fit. This one is tried again in the next round.
                 too_large.extend(task.job.blocks);
                 lacks_room += 1;
@@ -186,7 +186,7 @@ impl Compactor {
                 blocks_of(state, is_hourly),
                 excluded,
                 &limits,
-                self.deps.ownership.seat().map_or(1, |seat| seat.count),
+                self.deps.ownership.position().map_or(1, |position| position.count),
                 now_ns,
             )
         });
@@ -207,9 +207,9 @@ impl Compactor {
                     false => next_completion_ns(blocks, &limits, now_ns),
                 }
             };
-            self.agenda.record_nothing_to_merge(tenant, state.version, until_ns(false).min(until_ns(true)));
+            self.schedule.record_nothing_to_merge(tenant, state.version, until_ns(false).min(until_ns(true)));
         }
-        if self.agenda.facts(tenant).is_none_or(|known| known.version != state.version) {
+        if self.schedule.facts(tenant).is_none_or(|known| known.version != state.version) {
             self.record_state(tenant, state);
         }
     }
@@ -377,7 +377,7 @@ impl Compactor {
                 return false;
             }
         };
-        self.agenda.note_allowed_format(self.deps.catalog.max_writable_format_version());
+        self.schedule.note_allowed_format(self.deps.catalog.max_writable_format_version());
         let has_backlog = &AtomicBool::new(false);
         stream::iter(tenants)
             .for_each_concurrent(TENANTS_AT_ONCE.max(self.config.compaction_concurrency), |tenant| async move {
@@ -417,30 +417,30 @@ impl Compactor {
             facts = self.record_state(tenant, &*self.deps.catalog.upgrade_catalog_to_format_2(tenant).await?);
             info!(%tenant, version = facts.version, "upgrade done: the catalog has format 2 now, which earlier releases cannot read");
         }
-        self.agenda
+        self.schedule
             .note_retention(tenant, [false, true].map(|is_hourly| self.plan_limits(tenant, is_hourly).retention_ns));
         // Some tenants are checked for merges in every round, because the schedule cannot predict when they have work. These are tenants
         // whose merges several compactors share, and tenants with blocks to convert into hourly sums.
         let is_due = self.shared.contains(tenant)
             || self.summable.lock().contains_key(tenant)
-            || self.agenda.is_merge_due(tenant, facts.version, self.deps.clock.unix_nanos());
+            || self.schedule.is_merge_due(tenant, facts.version, self.deps.clock.unix_nanos());
         let turn =
             if is_due { self.take_turn(tenant, self.config.compaction_interval).await } else { Ok(Turn::default()) };
-        let facts = self.agenda.facts(tenant).unwrap_or(facts);
+        let facts = self.schedule.facts(tenant).unwrap_or(facts);
         self.publish_live_blocks(tenant, &facts).await;
         // Write a checkpoint of the catalog if one is due. A checkpoint is a full copy of the catalog's state. Ingesters do not write the
         // checkpoints of a large catalog, because that would delay their flushes.
         let blocks = facts.levels.iter().sum::<i64>() as usize;
-        let commits = self.agenda.commits_since_checkpoint(tenant, facts.version);
+        let commits = self.schedule.commits_since_checkpoint(tenant, facts.version);
         if facts.is_format_2 && has_room && self.deps.catalog.needs_checkpoint(blocks, commits) {
-            self.agenda.record_checkpoint(tenant, self.deps.catalog.checkpoint_newest_state(tenant).await?);
+            self.schedule.record_checkpoint(tenant, self.deps.catalog.checkpoint_newest_state(tenant).await?);
         }
         turn
     }
 
     /// Updates the gauges of live and excluded blocks, which cover the tenants that this process owns.
     pub(crate) fn update_block_gauges(&self) {
-        for (level, count) in self.agenda.levels().into_iter().enumerate() {
+        for (level, count) in self.schedule.levels().into_iter().enumerate() {
             self.metrics.blocks.with_label_values(&[&level.to_string()]).set(count);
         }
         let excluded: usize = self.excluded.lock().values().map(BTreeMap::len).sum();

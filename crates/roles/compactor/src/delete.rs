@@ -170,7 +170,7 @@ impl Compactor {
             if files.contains("receipt.json") {
                 continue;
             }
-            self.agenda.record_pending_delete(tenant);
+            self.schedule.record_pending_delete(tenant);
             let folder = DeleteFolder::new(&self.deps.bucket, tenant, id);
             let Some(fence) = folder.fence().await? else { return Ok(None) };
             let rewritten = if files.contains("rewritten.json") { folder.rewritten().await? } else { None };
@@ -208,10 +208,10 @@ impl Compactor {
         let mut pending = 0;
         // Process one tenant at a time, because rewriting a block without its deleted rows needs as much memory as a merge.
         for tenant in &tenants {
-            self.agenda.record_pending_delete(tenant);
+            self.schedule.record_pending_delete(tenant);
             match self.process_tenant_deletes(tenant).await {
                 Ok(0) => {
-                    self.agenda.record_no_pending_delete(tenant, self.deps.clock.monotonic());
+                    self.schedule.record_no_pending_delete(tenant, self.deps.clock.monotonic());
                     // The tenant has no pending delete request now, so remove the marker objects that announced its requests. The markers
                     // were listed before this check, so none of them belongs to a newer request.
                     if let Err(error) = self.deps.bucket.delete_all(&notices.remove(tenant).unwrap_or_default()).await {
@@ -243,14 +243,14 @@ impl Compactor {
             Vec::new()
         });
         let now = self.deps.clock.monotonic();
-        owned.retain(|tenant| self.agenda.is_delete_check_due(tenant, now));
+        owned.retain(|tenant| self.schedule.is_delete_check_due(tenant, now));
         let check = |tenant: TenantId| async move {
             // If the tenant's delete requests cannot be read, treat the tenant as having some. The caller then tries again, and counts the
             // failure in the metrics.
             if !self.pending_deletes(&tenant).await.is_ok_and(|pending| pending.is_empty()) {
                 return Some(tenant);
             }
-            self.agenda.record_no_pending_delete(&tenant, now);
+            self.schedule.record_no_pending_delete(&tenant, now);
             None
         };
         let found: Vec<Option<TenantId>> = stream::iter(owned).map(check).buffered(TENANTS_AT_ONCE).collect().await;

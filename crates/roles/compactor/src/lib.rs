@@ -16,7 +16,7 @@
 
 mod config;
 mod ownership;
-mod agenda;
+mod schedule;
 mod shared_tenants;
 mod tenants;
 mod service;

@@ -11,7 +11,7 @@ use serde::Serialize;
 use tracing::warn;
 
 use crate::Compactor;
-use crate::agenda::CatalogSummary;
+use crate::schedule::CatalogSummary;
 
 /// One line of `live/blocks.json`, which describes one block.
 #[derive(Serialize)]
@@ -32,7 +32,7 @@ impl Compactor {
     pub(crate) async fn publish_live_blocks(&self, tenant: &TenantId, facts: &CatalogSummary) {
         // Publish the block list only if the catalog has format version 2. With version 1, the cluster could still be rolled back to an
         // older release, which would let the list go stale.
-        if !facts.is_format_2 || !self.deps.ownership.owns(tenant) || self.agenda.is_published(tenant, facts.digest) {
+        if !facts.is_format_2 || !self.deps.ownership.owns(tenant) || self.schedule.is_published(tenant, facts.digest) {
             return;
         }
         // Do not log errors caused by a full disk, because a separate alert covers that case.
@@ -46,7 +46,7 @@ impl Compactor {
     async fn write_list(&self, tenant: &TenantId, version: u64) -> Result<(), CatalogError> {
         let state = self.state_at_least(tenant, version).await?;
         self.deps.bucket.put(&format!("tenants/{tenant}/live/blocks.json"), encode(&state).into()).await?;
-        self.agenda.set_published(tenant, Some(CatalogSummary::from_state(&self.deps.catalog, &state).digest));
+        self.schedule.set_published(tenant, Some(CatalogSummary::from_state(&self.deps.catalog, &state).digest));
         Ok(())
     }
 }

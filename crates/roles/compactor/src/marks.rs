@@ -4,7 +4,7 @@
 //! left over if its ingester has left the ring. A repair of the catalog replaces all marks with a single mark that sends queries to every
 //! ingester.
 
-use flamelake_catalog::{CatalogError, CatalogState, Commit, UnflushedRowsMarker};
+use flamelake_catalog::{CatalogError, CatalogState, Commit, IngesterMark};
 use flamelake_model::TenantId;
 use futures::future::join_all;
 use tracing::{info, warn};
@@ -21,7 +21,7 @@ impl Compactor {
         state: &CatalogState,
     ) -> Result<bool, CatalogError> {
         let members = self.deps.ingesters.all_ingesters();
-        let mut close = Vec::<UnflushedRowsMarker>::new();
+        let mut close = Vec::<IngesterMark>::new();
         let mut is_unfinished = false;
         for mark in &state.marks {
             match mark.ingester() {
@@ -38,7 +38,7 @@ impl Compactor {
             }
         }
         if !close.is_empty() {
-            self.deps.catalog.commit(tenant, Commit::from_marker_changes(&[], &close)).await?;
+            self.deps.catalog.commit(tenant, Commit::from_mark_changes(&[], &close)).await?;
             info!(%tenant, marks = close.len(), "closed leftover catalog marks, so queries are no longer sent to ingesters that have no rows of the tenant");
         }
         Ok(is_unfinished)

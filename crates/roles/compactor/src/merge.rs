@@ -15,7 +15,7 @@
 //! A profile that is in several sources, because a retry reached two ingesters, is stored once. Duplicates have the same series and profile
 //! id.
 
-mod ahead;
+mod prefetch;
 mod hourly;
 mod results;
 mod rows;
@@ -247,12 +247,12 @@ async fn encode(
     let mut results = ResultBlocks::new(&readers, task, ulids, is_format_2)?;
     let mut counts = MergeCounts::default();
     let ahead_bytes_max = rows_bytes_max / AHEAD_SHARE;
-    for run in ahead::runs(&readers, inputs_by_service(&readers).await?, ahead_bytes_max)? {
+    for run in prefetch::runs(&readers, inputs_by_service(&readers).await?, ahead_bytes_max)? {
         // The prefetched bytes stay in memory for as long as this guard exists.
         let _ahead = match kept {
             // A prefetch would run into the damaged bytes.
             KeptRows::Salvaged(..) => Vec::new(),
-            _ => ahead::fetch(&readers, &run, ahead_bytes_max).await?,
+            _ => prefetch::fetch(&readers, &run, ahead_bytes_max).await?,
         };
         for (service, mut inputs) in run.services {
             let symbols = merge_symbols(&readers, &mut inputs).await?;

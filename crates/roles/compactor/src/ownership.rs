@@ -17,7 +17,7 @@ pub trait TenantOwnership: Debug + Send + Sync {
     }
 
     /// This process's position among the compactors that share the merges of large tenants. `None` if it works alone.
-    fn seat(&self) -> Option<CompactorIndexAndCount> {
+    fn position(&self) -> Option<CompactorIndexAndCount> {
         None
     }
 

@@ -18,8 +18,8 @@ use flamelake_object_storage::FreeSpaceLevel;
 use tracing::{info, warn};
 
 use crate::Compactor;
-use crate::agenda::CatalogSummary;
 use crate::removals::describe_blocks_to_remove;
+use crate::schedule::CatalogSummary;
 
 /// Operators are alerted if a large part of a tenant's history expires at once: 10 means more than a tenth. The part is measured in hours
 /// covered, not in bytes. Old profiles may be reduced to one sum per hour, so an old year can be smaller than a recent day.

@@ -21,11 +21,11 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::active_merges::ActiveMerges;
-use crate::agenda::{Agenda, CatalogSummary};
 use crate::config::{CompactorConfig, TENANTS_AT_ONCE};
 use crate::error::ExclusionReason;
 use crate::metrics::Metrics;
 use crate::ownership::TenantOwnership;
+use crate::schedule::{CatalogSummary, Schedule};
 use crate::shared_tenants::SharedTenants;
 use crate::size_account::SizeAccount;
 
@@ -80,7 +80,7 @@ pub struct Compactor {
     pub(crate) new_delete_tenants: Mutex<BTreeSet<TenantId>>,
     pub(crate) delete_accepted: Notify,
     pub(crate) active_merges: ActiveMerges,
-    pub(crate) agenda: Agenda,
+    pub(crate) schedule: Schedule,
     pub(crate) shared: SharedTenants,
     /// Limits the number of concurrent merges. The semaphore is fair, so tenants take turns.
     pub(crate) merge_permits: Semaphore,
@@ -100,7 +100,7 @@ impl Compactor {
     pub fn new(config: CompactorConfig, deps: CompactorDeps) -> Self {
         let metrics = Metrics::register(&deps.registry);
         Self {
-            agenda: Agenda::new(&config, deps.limits.lives()),
+            schedule: Schedule::new(&config, deps.limits.lives()),
             merge_permits: Semaphore::new(config.merge_permits()),
             config,
             deps,
@@ -213,7 +213,7 @@ impl Compactor {
             })
             .await;
         let mut findings = findings.into_inner();
-        let held = self.review_size_in_force().await;
+        let held = self.review_effective_size().await;
         findings.expired_bytes += held.bytes;
         findings.sudden_expiries += held.tenants;
         self.metrics.blocks_kept.set(i64::try_from(findings.blocks_kept).unwrap_or(i64::MAX));
@@ -245,8 +245,8 @@ impl Compactor {
         }
         let facts = self.facts(tenant).await?;
         self.metrics.cleanups_total.inc();
-        if !self.agenda.is_retention_idle(tenant) || self.has_expired_block(tenant, &facts) {
-            self.agenda.set_retention_idle(tenant, false);
+        if !self.schedule.is_retention_idle(tenant) || self.has_expired_block(tenant, &facts) {
+            self.schedule.set_retention_idle(tenant, false);
             // A slightly outdated catalog state is good enough. Whether a block has expired depends on that block alone, and the commit
             // that removes it detects conflicts.
             let state = self.state_at_least(tenant, facts.version).await?;
@@ -258,7 +258,7 @@ impl Compactor {
             }
             let waits = [BlockRemovalCondition::Expired, BlockRemovalCondition::Summable]
                 .map(|condition| self.deps.catalog.grace_periods_need_update(tenant, condition));
-            self.agenda.set_retention_idle(tenant, !waits.contains(&true));
+            self.schedule.set_retention_idle(tenant, !waits.contains(&true));
             let mut findings = findings.lock();
             findings.expired_bytes += expiry.waiting_bytes + of_singles.waiting_bytes;
             findings.sudden_expiries += i64::from(expiry.is_sudden || of_singles.is_sudden);
@@ -275,22 +275,22 @@ impl Compactor {
 
     async fn needs_sweep(&self, tenant: &TenantId, facts: &CatalogSummary) -> Result<bool, CatalogError> {
         let now = self.deps.clock.monotonic();
-        if self.agenda.is_sweep_due(tenant, now, self.now_ms())
+        if self.schedule.is_sweep_due(tenant, now, self.now_ms())
             || self.deps.catalog.grace_periods_need_update(tenant, BlockRemovalCondition::Unlisted)
             || self.deps.bucket.free_disk_space_level() != FreeSpaceLevel::Enough
         {
             return Ok(true);
         }
-        if !self.agenda.is_existence_check_due(tenant, now) {
+        if !self.schedule.is_existence_check_due(tenant, now) {
             return Ok(false);
         }
         // If the newest known catalog version has vanished from the bucket, the catalog was lost or replaced. Request a cleanup of unused
         // files, because that cleanup also repairs the catalog from the stored blocks.
         if !self.deps.catalog.is_version_stored(tenant, facts.version).await? {
-            self.agenda.require_sweep(tenant);
+            self.schedule.require_sweep(tenant);
             return Ok(true);
         }
-        self.agenda.record_existence_check(tenant, now);
+        self.schedule.record_existence_check(tenant, now);
         Ok(false)
     }
 
@@ -301,7 +301,7 @@ impl Compactor {
         // it does not name a destroyed block. Do so even if this process has already published it, because the tenant's previous compactor
         // may have overwritten it with an older list.
         if before.destruction_ms.is_some_and(|at_ms| at_ms <= self.now_ms()) {
-            self.agenda.set_published(tenant, None);
+            self.schedule.set_published(tenant, None);
             self.publish_live_blocks(tenant, before).await;
         }
         let report = self.deps.catalog.sweep_garbage(tenant).await?;
@@ -309,7 +309,7 @@ impl Compactor {
         if state.version != before.version {
             self.record_state(tenant, &state);
         }
-        self.agenda.record_sweep(tenant, state.version, self.deps.clock.monotonic());
+        self.schedule.record_sweep(tenant, state.version, self.deps.clock.monotonic());
         for (meta, delete) in &report.to_rewrite {
             if let Err(error) = self.rewrite_unlisted(tenant, meta, *delete).await {
                 self.metrics.delete_failures_total.inc();
@@ -329,8 +329,8 @@ impl Compactor {
             let expired_ms = if retention.is_zero() { i64::MIN } else { self.now_ms().saturating_sub(age_ms) };
             self.deps.catalog.prune_obsolete_watermarks(tenant, &state, &names, expired_ms).await?;
         }
-        if self.close_stray_marks(tenant, &state).await.inspect_err(|_| self.agenda.require_sweep(tenant))? {
-            self.agenda.require_sweep(tenant);
+        if self.close_stray_marks(tenant, &state).await.inspect_err(|_| self.schedule.require_sweep(tenant))? {
+            self.schedule.require_sweep(tenant);
         }
         Ok(report.kept)
     }

@@ -21,7 +21,7 @@ impl Compactor {
     /// works alone sends no request.
     pub(crate) async fn list_shared_tenants(&self) -> Result<Vec<TenantId>, CatalogError> {
         let notices =
-            if self.deps.ownership.seat().is_some() { self.deps.bucket.list(FOLDER).await? } else { Vec::new() };
+            if self.deps.ownership.position().is_some() { self.deps.bucket.list(FOLDER).await? } else { Vec::new() };
         let tenants: Vec<TenantId> =
             notices.iter().filter_map(|notice| TenantId::parse(notice.key.strip_prefix(FOLDER)?).ok()).collect();
         let mut shared = self.shared.0.lock();
@@ -33,7 +33,7 @@ impl Compactor {
     pub(crate) fn may_merge(&self, tenant: &TenantId) -> bool {
         self.deps.ownership.owns(tenant)
             || (self.shared.contains(tenant)
-                && self.deps.ownership.seat().is_some()
+                && self.deps.ownership.position().is_some()
                 && !self.deps.ownership.is_barred(tenant))
     }
 
@@ -45,7 +45,7 @@ impl Compactor {
         state: &CatalogState,
         tasks: &[MergeTask],
     ) -> Result<(), CatalogError> {
-        if !self.deps.ownership.owns(tenant) || self.deps.ownership.seat().is_none() {
+        if !self.deps.ownership.owns(tenant) || self.deps.ownership.position().is_none() {
             return Ok(());
         }
         let has_shards =
@@ -68,10 +68,10 @@ impl Compactor {
     /// first task that is assigned to this one.
     pub(crate) fn pick_own_task(&self, tenant: &TenantId, mut tasks: Vec<MergeTask>) -> Option<MergeTask> {
         let mut shared = self.shared.0.lock();
-        let (Some(wait), Some(seat)) = (shared.get_mut(tenant), self.deps.ownership.seat()) else {
+        let (Some(wait), Some(position)) = (shared.get_mut(tenant), self.deps.ownership.position()) else {
             return tasks.into_iter().next();
         };
-        if let Some(at) = tasks.iter().position(|task| task.lane % seat.count == seat.index) {
+        if let Some(at) = tasks.iter().position(|task| task.lane % position.count == position.index) {
             return Some(tasks.swap_remove(at));
         }
         // All remaining jobs are assigned to other compactors. Take over the first job if it stays undone for half of

@@ -3,7 +3,7 @@
 //!
 //! If the stored account is missing or unreadable, the configured size counts as the first one. So a failure can only make a wait longer.
 
-mod in_force;
+mod effective_size;
 mod debts;
 mod failures;
 
@@ -14,9 +14,9 @@ use flamelake_object_storage::{Bucket, StorageError};
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 
-pub(crate) use self::debts::{Cause, Debts, Pressure};
+pub(crate) use self::debts::{Debts, EvictionCause, StoragePressure};
+pub(crate) use self::effective_size::EffectiveSize;
 pub(crate) use self::failures::CatalogFailures;
-pub(crate) use self::in_force::SizeInForce;
 
 const KEY: &str = "grace/size.json";
 const FORMAT: u32 = 1;
@@ -24,7 +24,7 @@ const FORMAT: u32 = 1;
 /// The size that applies, and the room that old profiles have to make for new ones.
 #[derive(Debug)]
 pub(crate) struct SizeAccount {
-    pub(crate) size: SizeInForce,
+    pub(crate) size: EffectiveSize,
     pub(crate) debts: Debts,
     pub(crate) failures: CatalogFailures,
     /// The value of `CatalogStore::flushed_bytes` up to which `debts` includes the new profiles.
@@ -41,7 +41,7 @@ pub(crate) struct SizeAccount {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct StoredAccount {
     format: u32,
-    size: SizeInForce,
+    size: EffectiveSize,
     debts: Debts,
 }
 
@@ -56,8 +56,8 @@ impl SizeAccount {
         let saved = read(bucket).await.inspect_err(report_failure).ok().flatten();
         let size = match saved {
             Some(saved) => saved.size.change_to(configured),
-            None if is_without_blocks(bucket).await => SizeInForce::new(configured),
-            None => SizeInForce::first(configured),
+            None if is_without_blocks(bucket).await => EffectiveSize::new(configured),
+            None => EffectiveSize::first(configured),
         };
         let mut account = Self {
             size,

@@ -3,7 +3,7 @@
 //! Old profiles make room only for new profiles, byte for byte, or for a smaller size that has waited for its grace period. Merges, rewrites,
 //! uploads and restores use the room that is free.
 
-mod census;
+mod inventory;
 mod choice;
 mod eviction;
 mod smaller_size;
@@ -17,7 +17,7 @@ use tracing::warn;
 
 use self::choice::count_needed;
 use crate::Compactor;
-use crate::size_account::{Pressure, SizeAccount};
+use crate::size_account::{SizeAccount, StoragePressure};
 
 /// How often the counters of written bytes and of pushes are checked. They are in memory, so this sends no request.
 const POLL: Duration = Duration::from_millis(100);
@@ -79,24 +79,24 @@ impl Compactor {
 
         let stored_bytes: u64 = bucket.measure_folders().await?.values().sum();
         if stored_bytes <= limit.history_bytes() && bucket.measure_disk_shortage().is_none() {
-            account.debts.settle(Pressure::default());
+            account.debts.settle(StoragePressure::default());
             return Ok(());
         }
         self.destroy_replaced_blocks().await?;
         // Hourly sums free only a part of a block's space, so several passes may be needed.
         loop {
-            let census = self.take_census(&mut account.failures).await?;
-            let demand = account.debts.settle(Pressure {
-                lasting_bytes: census.lasting_bytes,
-                excess_bytes: census.lasting_bytes.saturating_sub(limit.history_bytes()),
+            let inventory = self.take_inventory(&mut account.failures).await?;
+            let demand = account.debts.settle(StoragePressure {
+                lasting_bytes: inventory.lasting_bytes,
+                excess_bytes: inventory.lasting_bytes.saturating_sub(limit.history_bytes()),
                 shortage: bucket.measure_disk_shortage(),
                 waiting_bytes,
             });
             // A full disk counts as a reached size.
-            let line = census.line_up_blocks(limit.min(SizeLimit::reached_by(census.lasting_bytes)));
+            let line = inventory.line_up_blocks(limit.min(SizeLimit::reached_by(inventory.lasting_bytes)));
             let displaced = &line[..count_needed(&line, demand.bytes)];
             let mut freed_bytes = 0;
-            let evicted = self.evict_blocks(&census, displaced, demand.cause, &mut freed_bytes).await;
+            let evicted = self.evict_blocks(&inventory, displaced, demand.cause, &mut freed_bytes).await;
             account.debts.pay(freed_bytes, demand.cause);
             evicted?;
             // Blocks that wait, or whose sums are no smaller, free nothing. They must not make all other blocks follow at once.

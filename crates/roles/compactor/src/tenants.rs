@@ -10,7 +10,7 @@ use flamelake_catalog::{CatalogError, CatalogState};
 use flamelake_model::{StatusError, TenantId};
 
 use crate::Compactor;
-use crate::agenda::CatalogSummary;
+use crate::schedule::CatalogSummary;
 
 impl Compactor {
     /// Returns the tenants that this compactor is responsible for, sorted by name. It also forgets the scheduled work of all other tenants,
@@ -19,7 +19,7 @@ impl Compactor {
         let all = self.deps.catalog.tenants().await?;
         let (owned, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|tenant| self.deps.ownership.owns(tenant));
         let is_owned = |tenant: &TenantId| owned.binary_search(tenant).is_ok();
-        for tenant in others.iter().chain(&self.agenda.retain(is_owned)) {
+        for tenant in others.iter().chain(&self.schedule.retain(is_owned)) {
             self.deps.catalog.pause_grace_periods(tenant);
         }
         self.excluded.lock().retain(|tenant, _| is_owned(tenant) || self.shared.contains(tenant));
@@ -31,7 +31,7 @@ impl Compactor {
     /// yet, or a poll is due.
     pub(crate) async fn facts(&self, tenant: &TenantId) -> Result<CatalogSummary, CatalogError> {
         let catalog = &self.deps.catalog;
-        let Some(known) = self.agenda.facts(tenant) else {
+        let Some(known) = self.schedule.facts(tenant) else {
             return Ok(self.record_state(tenant, &*catalog.load(tenant).await?));
         };
         // Other components of this process, such as its ingester, share the catalog cache, so their commits are seen without a request.
@@ -40,7 +40,7 @@ impl Compactor {
             return Ok(self.record_state(tenant, newer));
         }
         let now = self.deps.clock.monotonic();
-        if !self.agenda.is_poll_due(tenant, now) {
+        if !self.schedule.is_poll_due(tenant, now) {
             return Ok(known);
         }
         // If the catalog is in the cache, update it instead of only checking for a newer version. Both cost one request. The update also
@@ -48,7 +48,7 @@ impl Compactor {
         if cached.is_some() || catalog.has_version_after(tenant, known.version).await? {
             return Ok(self.record_state(tenant, &*catalog.load_without_periodic_listing(tenant).await?));
         }
-        self.agenda.record_poll(tenant, known, now);
+        self.schedule.record_poll(tenant, known, now);
         Ok(known)
     }
 
@@ -64,10 +64,10 @@ impl Compactor {
         }
     }
 
-    /// Records a freshly read catalog state in the agenda (the compactor's schedule), and returns its summary.
+    /// Records a freshly read catalog state in the schedule, and returns its summary.
     pub(crate) fn record_state(&self, tenant: &TenantId, state: &CatalogState) -> CatalogSummary {
         let facts = CatalogSummary::from_state(&self.deps.catalog, state);
-        self.agenda.record_poll(tenant, facts, self.deps.clock.monotonic());
+        self.schedule.record_poll(tenant, facts, self.deps.clock.monotonic());
         facts
     }
 }
@@ -78,7 +78,7 @@ impl Compactor {
 impl ClusterBroadcastHandler for Compactor {
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
         let only_limited = decode_cluster_message_from_json::<bool>(request)?;
-        let mut sizes = self.agenda.sizes();
+        let mut sizes = self.schedule.sizes();
         sizes.retain(|(tenant, _)| {
             (!only_limited || self.deps.limits.for_tenant(tenant).max_stored_bytes.0 > 0)
                 && self.deps.ownership.owns(tenant)

@@ -7,11 +7,11 @@ use flamelake_wire::pushes::{Arrivals, PushOutcome};
 use crate::Distributor;
 use crate::error::DiscardReason::{InflightBytes, RateLimited, StoredBytesLimit, TenantRefused};
 use crate::refusals::find_outcome;
-use crate::reports::Inquiry;
+use crate::reports::ReportKind;
 
 /// Asks all distributors. One that does not answer adds nothing.
 pub async fn read_arrivals(members: &(dyn ClusterBroadcaster + 'static), tenant: &TenantId) -> Arrivals {
-    let request = (Inquiry::Arrivals, [tenant.as_str()]);
+    let request = (ReportKind::Arrivals, [tenant.as_str()]);
     let answers = members.broadcast::<Vec<Arrivals>>(ClusterBroadcastTopic::Pushes, &request).await;
     let mut all = Arrivals::default();
     answers.into_iter().filter_map(|answer| answer.result.ok()).flatten().for_each(|own| all.merge(own));

@@ -9,7 +9,7 @@ use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TenantId, label_name};
 
 use crate::Distributor;
-use crate::reports::Inquiry;
+use crate::reports::ReportKind;
 
 /// Passes a delete from the compactor on to all distributors.
 pub struct PushStatisticsEraser(pub Arc<dyn ClusterBroadcaster>);
@@ -17,7 +17,7 @@ pub struct PushStatisticsEraser(pub Arc<dyn ClusterBroadcaster>);
 #[async_trait]
 impl ProfileRemovalListener for PushStatisticsEraser {
     async fn erase(&self, tenant: &TenantId, deleted: &DeletedProfiles) -> Result<(), StatusError> {
-        let request = (Inquiry::Erase { selector: deleted.selector.to_string() }, [tenant.as_str()]);
+        let request = (ReportKind::Erase { selector: deleted.selector.to_string() }, [tenant.as_str()]);
         for MemberResponse { member, result } in self.0.broadcast::<()>(ClusterBroadcastTopic::Pushes, &request).await {
             if let Err(error) = result {
                 return Err(StatusError::new(error.code, format!("distributor {member}: {}", error.message)));

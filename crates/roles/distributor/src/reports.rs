@@ -29,7 +29,7 @@ use crate::refusals::{REFUSALS_MAX, Refusal, summarise};
 
 /// What a process requests from all distributors. It is sent together with a list of tenants.
 #[derive(Serialize, Deserialize)]
-pub(crate) enum Inquiry {
+pub(crate) enum ReportKind {
     Discarded,
     Costs,
     Cardinality,
@@ -44,22 +44,22 @@ pub(crate) enum Inquiry {
 impl ClusterBroadcastHandler for Distributor {
     /// Returns this distributor's part of a report, with one entry for each requested tenant.
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
-        let (inquiry, names): (Inquiry, Vec<String>) = decode_cluster_message_from_json(request)?;
+        let (kind, names): (ReportKind, Vec<String>) = decode_cluster_message_from_json(request)?;
         let tenants = names.iter().flat_map(|name| TenantId::parse(name));
         let sample =
             |tenant: TenantId| self.series.sample(&tenant, PushLimits::from(&*self.limits.for_tenant(&tenant)).series);
-        Ok(match inquiry {
-            Inquiry::Discarded => encode_cluster_message_as_json(&Vec::from_iter(
+        Ok(match kind {
+            ReportKind::Discarded => encode_cluster_message_as_json(&Vec::from_iter(
                 tenants.map(|tenant| self.metrics.refusals.for_tenant(&tenant)),
             )),
-            Inquiry::Costs => encode_cluster_message_as_json(&Vec::from_iter(
+            ReportKind::Costs => encode_cluster_message_as_json(&Vec::from_iter(
                 tenants.map(|tenant| self.metrics.costs.for_tenant(&tenant)),
             )),
-            Inquiry::Cardinality => encode_cluster_message_as_json(&Vec::from_iter(tenants.map(sample))),
-            Inquiry::Arrivals => {
+            ReportKind::Cardinality => encode_cluster_message_as_json(&Vec::from_iter(tenants.map(sample))),
+            ReportKind::Arrivals => {
                 encode_cluster_message_as_json(&Vec::from_iter(tenants.map(|tenant| self.list_arrivals(&tenant))))
             }
-            Inquiry::Erase { selector } => {
+            ReportKind::Erase { selector } => {
                 let selector = Selector::parse(&selector)?;
                 tenants.for_each(|tenant| self.erase_from_reports(&tenant, &selector));
                 encode_cluster_message_as_json(&())
@@ -94,14 +94,14 @@ impl Reports {
     /// that did not answer.
     async fn respond<T: DeserializeOwned, R: Serialize>(
         &self,
-        inquiry: Inquiry,
+        kind: ReportKind,
         headers: &HeaderMap,
         join: impl FnOnce(Vec<Vec<T>>, usize) -> R + Send + 'static,
     ) -> Result<Response, HttpError> {
         let names = Vec::from_iter(self.tenancy.tenants(headers)?.iter().map(TenantId::to_string));
         let answers = self
             .members
-            .ask_in_json(ClusterBroadcastTopic::Pushes, encode_cluster_message_as_json(&(inquiry, names)))
+            .ask_in_json(ClusterBroadcastTopic::Pushes, encode_cluster_message_as_json(&(kind, names)))
             .await;
         let encode = move || {
             let parts = Vec::from_iter(
@@ -123,7 +123,7 @@ async fn discarded(State(reports): State<Reports>, headers: HeaderMap) -> Result
         all.truncate(REFUSALS_MAX);
         RefusalList { discarded: all, recent, distributors_missing }
     };
-    reports.respond(Inquiry::Discarded, &headers, join).await
+    reports.respond(ReportKind::Discarded, &headers, join).await
 }
 
 async fn costs(State(reports): State<Reports>, headers: HeaderMap) -> Result<Response, HttpError> {
@@ -131,9 +131,9 @@ async fn costs(State(reports): State<Reports>, headers: HeaderMap) -> Result<Res
         services: sum_by_service(parts.concat().concat()),
         distributors_missing,
     };
-    reports.respond(Inquiry::Costs, &headers, join).await
+    reports.respond(ReportKind::Costs, &headers, join).await
 }
 
 async fn cardinality(State(reports): State<Reports>, headers: HeaderMap) -> Result<Response, HttpError> {
-    reports.respond(Inquiry::Cardinality, &headers, crate::cardinality::merge_samples).await
+    reports.respond(ReportKind::Cardinality, &headers, crate::cardinality::merge_samples).await
 }

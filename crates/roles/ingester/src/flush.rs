@@ -10,7 +10,7 @@ use flamelake_block::meta::{BlockMeta, WriteAheadLogRange};
 use flamelake_block::writer::{FinishedBlock, block_folder};
 use flamelake_catalog::{CatalogCommitOutcome, CatalogError, CatalogState, Commit};
 use flamelake_model::{ErrorCode, HasErrorCode as _, TenantId};
-use flamelake_object_storage::RoomPurpose;
+use flamelake_object_storage::SpacePurpose;
 use futures::future::try_join_all;
 use tracing::field::Empty;
 use tracing::{Instrument as _, Span, debug, info, warn};
@@ -164,7 +164,7 @@ async fn encode(
 /// Uploads the blocks. `block.json` is written last, because it marks a block as complete.
 async fn upload_all(shared: &IngesterState, tenant: &TenantId, blocks: &[FinishedBlock]) -> Result<(), IngesterError> {
     let failed = |source| IngesterError::Upload { tenant: tenant.clone(), source };
-    let check_free_space = |bytes| shared.bucket.check_free_space_for_block(bytes, RoomPurpose::Addition);
+    let check_free_space = |bytes| shared.bucket.check_free_space_for_block(bytes, SpacePurpose::Addition);
     check_free_space(blocks.iter().map(|block| block.meta.bytes).sum()).map_err(failed)?;
     for (at, block) in blocks.iter().enumerate() {
         let folder = block_folder(tenant, block.meta.ulid);

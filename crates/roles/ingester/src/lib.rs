@@ -34,7 +34,7 @@ mod test_world;
 mod recovery;
 mod retention;
 mod query;
-mod side_heads;
+mod stand_in_heads;
 mod error;
 mod metrics;
 mod rpc;

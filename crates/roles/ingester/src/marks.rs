@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_catalog::{CatalogState, Commit, UnflushedRowsMarker};
+use flamelake_catalog::{CatalogState, Commit, IngesterMark};
 use tracing::debug;
 
 use crate::error::IngesterError;
@@ -54,7 +54,7 @@ pub(crate) async fn acquire(
             head.mark.state.lock().review_at.get_or_insert(now + shared.config.flush_interval);
             // Always create a new mark (the catalog entry that directs queries to this ingester). An existing one must not be reused,
             // because a commit that removes it may still be in flight.
-            let mark = shared.catalog.generate_unflushed_rows_marker(log);
+            let mark = shared.catalog.generate_mark(log);
             commit(shared, head, std::slice::from_ref(&mark), &[]).await?;
             head.mark.state.lock().current = Some(mark);
             if let Some(state) = shared.catalog.cached_state(&head.tenant) {
@@ -81,7 +81,7 @@ pub(crate) async fn review(
     open_log.iter().for_each(|log| note_move(shared, head, &state, log, false));
     let needed = needed_logs(shared, head, &state, open_log);
     let is_obsolete = |log: &str| !needed.contains(log) && shared.may_close_marks_of(log);
-    let close: Vec<UnflushedRowsMarker> =
+    let close: Vec<IngesterMark> =
         state.marks.iter().filter(|mark| mark.log_name().is_some_and(is_obsolete)).cloned().collect();
     commit(shared, head, &missing_marks(shared, &state, &needed), &close).await?;
     let next = shared.clock.monotonic() + shared.config.flush_interval;
@@ -108,7 +108,7 @@ pub(crate) async fn open_for_replayed(shared: &IngesterState, head: &TenantHead)
 /// log.
 fn note_move(shared: &IngesterState, head: &TenantHead, state: &CatalogState, own_log: &str, has_moved: bool) {
     let other_marks = state.marks.iter().filter(|mark| mark.log_name().is_some_and(|log| is_of_another(log, own_log)));
-    let other_marks: BTreeSet<UnflushedRowsMarker> = other_marks.cloned().collect();
+    let other_marks: BTreeSet<IngesterMark> = other_marks.cloned().collect();
     let mut own = head.mark.state.lock();
     if has_moved || !other_marks.is_subset(&own.other_marks) {
         own.moved_at = Some(shared.clock.monotonic());
@@ -155,16 +155,16 @@ fn needed_logs(
 
 /// Returns a new mark (a catalog entry that directs queries to a log's ingester) for each of the `logs` that lacks one. The caller must
 /// commit them.
-fn missing_marks(shared: &IngesterState, state: &CatalogState, logs: &BTreeSet<String>) -> Vec<UnflushedRowsMarker> {
+fn missing_marks(shared: &IngesterState, state: &CatalogState, logs: &BTreeSet<String>) -> Vec<IngesterMark> {
     let is_marked = |log: &str| state.marks.iter().any(|mark| mark.log_name() == Some(log));
-    logs.iter().filter(|log| !is_marked(log)).map(|log| shared.catalog.generate_unflushed_rows_marker(log)).collect()
+    logs.iter().filter(|log| !is_marked(log)).map(|log| shared.catalog.generate_mark(log)).collect()
 }
 
 async fn commit(
     shared: &IngesterState,
     head: &TenantHead,
-    open: &[UnflushedRowsMarker],
-    close: &[UnflushedRowsMarker],
+    open: &[IngesterMark],
+    close: &[IngesterMark],
 ) -> Result<(), IngesterError> {
     if open.is_empty() && close.is_empty() {
         return Ok(());
@@ -172,7 +172,7 @@ async fn commit(
     let tenant = &head.tenant;
     // This commit only adds or removes marks (entries that direct queries to an ingester). It cannot conflict with other commits, so every
     // `CatalogCommitOutcome` means success.
-    let outcome = shared.catalog.commit(tenant, Commit::from_marker_changes(open, close)).await;
+    let outcome = shared.catalog.commit(tenant, Commit::from_mark_changes(open, close)).await;
     let outcome = outcome.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
     debug!(%tenant, version = outcome.state().version, opened = open.len(), closed = close.len(), "marks committed");
     shared.metrics.marks_opened_total.inc_by(open.len() as u64);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use flamelake_block::meta::BlockMeta;
 use flamelake_block::reader::BlockReader;
-use flamelake_catalog::{CatalogState, Commit, UnflushedRowsMarker};
+use flamelake_catalog::{CatalogState, Commit, IngesterMark};
 use flamelake_journal::{
     JournalError, LogDeletionOutcome, LogId, LogStore, ReplayableLogHandle, WriteAheadLogSegment, open_replayable_logs,
 };
@@ -427,7 +427,7 @@ fn note_marks(
     state: &CatalogState,
 ) -> Result<(), IngesterError> {
     let theirs = state.marks.iter().filter(|mark| mark.ingester() == Some(ingester));
-    for log in theirs.filter_map(UnflushedRowsMarker::log_name) {
+    for log in theirs.filter_map(IngesterMark::log_name) {
         // At startup, claim every log of this ingester that the catalog still directs queries to. This allows the ingester to remove those
         // catalog entries once the logs have no unflushed rows. No rows are overlooked, because the ingester lists its logs again after
         // this step, and replays those that still exist.

@@ -24,7 +24,7 @@ use crate::metrics::Metrics;
 use crate::recovery::{self, LogOwner};
 use crate::retention::drop_retained;
 use crate::shared::IngesterState;
-use crate::side_heads::SideHeads;
+use crate::stand_in_heads::StandInHeads;
 use crate::{append, keep_marks, query};
 
 /// How often the age and size of each tenant's in-memory rows are checked.
@@ -37,7 +37,7 @@ const IDLE_CLEAN_INTERVAL: Duration = Duration::from_secs(3600);
 pub struct Ingester {
     shared: Arc<IngesterState>,
     /// The rows of unreachable ingesters, read from their logs.
-    side_heads: Arc<SideHeads>,
+    stand_in_heads: Arc<StandInHeads>,
     deps: IngesterDeps,
     /// The name of the log that [`stop`](Self::stop) has closed.
     closed_log: OnceLock<String>,
@@ -65,13 +65,13 @@ impl Ingester {
             keep_marks::open_marks_for_replayed_rows(&shared).await?;
             shared.tasks.spawn("marks", &shared.stopping, keep_marks::review_periodically(Arc::clone(&shared)));
         }
-        let side_heads = Arc::new(SideHeads::default());
-        let maintenance = maintain(Arc::clone(&shared), Arc::clone(&side_heads));
+        let stand_in_heads = Arc::new(StandInHeads::default());
+        let maintenance = maintain(Arc::clone(&shared), Arc::clone(&stand_in_heads));
         let cleaning = clean(Arc::clone(&shared));
         shared.tasks.spawn("flush", &shared.stopping, maintenance);
         shared.tasks.spawn("log cleaner", &shared.stopping, cleaning);
         shared.tasks.spawn("log keeper", &shared.stopping, keeper);
-        Ok(Self { shared, side_heads, deps, closed_log: OnceLock::new(), has_deleted_logs: AtomicBool::new(false) })
+        Ok(Self { shared, stand_in_heads, deps, closed_log: OnceLock::new(), has_deleted_logs: AtomicBool::new(false) })
     }
 
     /// Refuses new pushes, closes the log, and commits all rows to blocks. Use it for an ingester that will not come back. Queries still
@@ -241,7 +241,7 @@ impl IngesterQueryApi for Ingester {
             let error = IngesterError::LogUnreachable { ingester: missing.to_owned() };
             return Err(StatusError::from_error_with_code(&error));
         }
-        self.side_heads.query(&self.shared, &self.deps.logs, missing, request, || self.peer_state()).await
+        self.stand_in_heads.query(&self.shared, &self.deps.logs, missing, request, || self.peer_state()).await
     }
 }
 
@@ -274,7 +274,7 @@ impl IngesterAdminApi for Ingester {
 
 /// Flushes the tenants that are due, frees rows that are already in blocks, and updates the gauges. Runs once per second, and whenever a
 /// flush is requested.
-async fn maintain(shared: Arc<IngesterState>, side_heads: Arc<SideHeads>) {
+async fn maintain(shared: Arc<IngesterState>, stand_in_heads: Arc<StandInHeads>) {
     loop {
         tokio::select! {
             biased;
@@ -286,7 +286,7 @@ async fn maintain(shared: Arc<IngesterState>, side_heads: Arc<SideHeads>) {
             shared.cleanup_requested.notify_one();
         }
         drop_retained(&shared);
-        side_heads.drop_idle(shared.clock.monotonic());
+        stand_in_heads.drop_idle(shared.clock.monotonic());
         shared.metrics.head_bytes.set(shared.head.memory.used_bytes() as i64);
         shared.metrics.retained_bytes.set(shared.head.memory.retained_bytes() as i64);
         shared.metrics.dedup_ids.set(shared.dedup.len() as i64);

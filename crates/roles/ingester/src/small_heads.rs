@@ -25,7 +25,7 @@ const SEGMENTS_MAX: u64 = 30_000;
 const LOG_SHARE: u64 = 8;
 /// Rows whose flush is postponed may use at most `ingester.head-bytes-max` divided by this number, over all tenants. If this ingester
 /// becomes unreachable, another one must load these rows to answer queries. That ingester has only a quarter of its own memory limit
-/// available for them (`side_heads.rs`).
+/// available for them (`stand_in_heads.rs`).
 const MEMORY_SHARE: u64 = 8;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);

@@ -118,7 +118,7 @@ impl<'a> BackupRequest<'a> {
         };
         let mut manifest = run.copy_parts().await?;
         let mut outcomes = run.list_outcomes(&manifest);
-        if !run.has_news(&manifest) {
+        if !run.has_changes(&manifest) {
             self.report.note(
                 "no snapshot was taken, because nothing could be copied; earlier snapshots are unchanged".to_owned(),
             );
@@ -323,7 +323,7 @@ impl Run<'_> {
     }
 
     /// Whether the manifest should be written. A run in which every copy has failed does not add a snapshot.
-    fn has_news(&self, manifest: &Manifest) -> bool {
+    fn has_changes(&self, manifest: &Manifest) -> bool {
         let is_new = |owner: &str| match (self.earlier.part(owner), manifest.part(owner)) {
             (Some(before), Some(now)) => !before.is_same_as(now),
             _ => true,

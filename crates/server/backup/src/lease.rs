@@ -17,7 +17,7 @@ const TAKEN_OVER: &str =
 
 /// The kind of access to a backup for which a run holds a lease.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Activity {
+pub(crate) enum LeaseKind {
     /// Only one run at a time may add to a backup.
     Writing,
     /// A backup run is removing old snapshots. It skips this step while a restore is reading.
@@ -26,7 +26,7 @@ pub(crate) enum Activity {
     Reading,
 }
 
-impl Activity {
+impl LeaseKind {
     fn folder(self) -> &'static str {
         match self {
             Self::Writing => "running/",
@@ -55,7 +55,7 @@ pub(crate) struct Lease<'a> {
 }
 
 impl<'a> Lease<'a> {
-    pub(crate) async fn announce(place: &'a StorageOrBackup, activity: Activity) -> anyhow::Result<Self> {
+    pub(crate) async fn announce(place: &'a StorageOrBackup, activity: LeaseKind) -> anyhow::Result<Self> {
         // Use a new key for each lease, because some object stores allow a key to be written only once per second.
         let key = format!("{}{:032x}", activity.folder(), place.clock.random());
         place.bucket.put(&key, Bytes::new()).await?;
@@ -69,8 +69,8 @@ impl<'a> Lease<'a> {
     ) -> anyhow::Result<Self> {
         let mut has_waited = false;
         loop {
-            let lease = Self::announce(place, Activity::Writing).await?;
-            if !lease.is_held_by_another(Activity::Writing).await? {
+            let lease = Self::announce(place, LeaseKind::Writing).await?;
+            if !lease.is_held_by_another(LeaseKind::Writing).await? {
                 return Ok(lease);
             }
             // Another backup run wants the lease too. Both may have seen each other's lease object, so each deletes its own. They try again
@@ -84,7 +84,7 @@ impl<'a> Lease<'a> {
     }
 
     /// Waits until no other run holds a lease for `activity`.
-    pub(crate) async fn wait_for_end(&self, activity: Activity) -> anyhow::Result<()> {
+    pub(crate) async fn wait_for_end(&self, activity: LeaseKind) -> anyhow::Result<()> {
         while self.is_held_by_another(activity).await? {
             self.pause().await;
         }
@@ -97,7 +97,7 @@ impl<'a> Lease<'a> {
     }
 
     /// Whether another run holds a lease for `activity`. If all such leases have expired, their objects are deleted.
-    pub(crate) async fn is_held_by_another(&self, activity: Activity) -> anyhow::Result<bool> {
+    pub(crate) async fn is_held_by_another(&self, activity: LeaseKind) -> anyhow::Result<bool> {
         let bucket = &self.place.bucket;
         let mut others = bucket.list(activity.folder()).await?;
         others.retain(|other| other.key != self.key);

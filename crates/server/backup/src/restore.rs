@@ -28,7 +28,7 @@ mod room;
 mod documents;
 mod uploads;
 mod rewrite;
-mod census;
+mod reconciler;
 mod comparison;
 
 use std::collections::BTreeSet;
@@ -40,7 +40,7 @@ use futures::future::LocalBoxFuture;
 pub use self::repair::{RepairCounts, RepairRequest};
 pub use self::undo::ChangesToUndo;
 use crate::history::History;
-use crate::lease::{Activity, Lease};
+use crate::lease::{Lease, LeaseKind};
 use crate::manifest::Manifest;
 use crate::place::PlaceKind;
 use crate::spool::Spool;
@@ -131,10 +131,10 @@ impl<'a> RestoreRequest<'a> {
         if self.backup.kind().await? == PlaceKind::Storage {
             return work.await;
         }
-        match Lease::announce(self.backup, Activity::Reading).await {
+        match Lease::announce(self.backup, LeaseKind::Reading).await {
             Ok(lease) => {
                 let wait_and_work = async {
-                    lease.wait_for_end(Activity::Removing).await?;
+                    lease.wait_for_end(LeaseKind::Removing).await?;
                     work.await
                 };
                 lease.hold(wait_and_work).await

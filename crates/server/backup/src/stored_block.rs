@@ -6,7 +6,7 @@ use flamelake_block::meta::{
 };
 use flamelake_block::writer::block_folder;
 use flamelake_model::TenantId;
-use flamelake_object_storage::{Bucket, RoomPurpose};
+use flamelake_object_storage::{Bucket, SpacePurpose};
 use serde_json::{Map, Value, json};
 
 use crate::ProgressReporter;
@@ -80,7 +80,7 @@ impl StoredBlock {
     pub(crate) async fn upload_tables(
         &self,
         address: BlockAddress<'_>,
-        purpose: RoomPurpose,
+        purpose: SpacePurpose,
         report: ProgressReporter<'_>,
     ) -> anyhow::Result<()> {
         let BlockAddress { bucket, tenant, id } = address;

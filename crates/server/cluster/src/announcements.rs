@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use tracing::debug;
 
 use crate::registration::Registration;
-use crate::spreads::Spreads;
+use crate::sharding_rules::ShardingRules;
 
 /// Minimum time between two writes of the announcement, because every member reads each write.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -22,7 +22,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(crate) struct Announcements {
     stored_format: AtomicU32,
-    spreads: Mutex<Spreads>,
+    sharding_rules: Mutex<ShardingRules>,
     changed: Notify,
 }
 
@@ -48,20 +48,20 @@ impl Announcements {
         time_ns: i64,
         now_ns: i64,
     ) -> u32 {
-        let mut spreads = self.spreads.lock();
-        if spreads.require(key, needed, now_ns / SECOND_NS) {
+        let mut sharding_rules = self.sharding_rules.lock();
+        if sharding_rules.require(key, needed, now_ns / SECOND_NS) {
             self.changed.notify_one();
         }
-        spreads.shards(key, time_ns / SECOND_NS, now_ns / SECOND_NS)
+        sharding_rules.shards(key, time_ns / SECOND_NS, now_ns / SECOND_NS)
     }
 
     /// Reads the announcements of the other cluster members from `snapshot`, and returns this process's own announcement. Pass `routes` as
     /// true if this process is a distributor. Only distributors need the announced number of ingesters per service.
     pub(crate) fn exchange(&self, snapshot: &RingSnapshot, routes: bool, now_ns: i64) -> PublishedMemberState {
         let members = snapshot.members().iter().filter(|_| routes);
-        let in_ring: BTreeSet<_> = members.flat_map(|seen| &seen.member.announcement.spreads).copied().collect();
-        let spreads = self.spreads.lock().exchange(&in_ring, now_ns / SECOND_NS);
-        PublishedMemberState { stored_format: Some(self.stored_format()).filter(|format| *format > 1), spreads }
+        let in_ring: BTreeSet<_> = members.flat_map(|seen| &seen.member.announcement.sharding_rules).copied().collect();
+        let sharding_rules = self.sharding_rules.lock().exchange(&in_ring, now_ns / SECOND_NS);
+        PublishedMemberState { stored_format: Some(self.stored_format()).filter(|format| *format > 1), sharding_rules }
     }
 
     /// Publishes this process's announcement whenever it changes. Runs for as long as the process is a member.

@@ -8,7 +8,7 @@ mod lifecycle;
 mod cluster;
 mod registration;
 mod admission;
-mod spreads;
+mod sharding_rules;
 mod announcements;
 mod members;
 mod ring_view;

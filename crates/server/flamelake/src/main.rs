@@ -45,7 +45,7 @@ mod ports;
 mod error_details;
 mod dependent_keys;
 mod check;
-mod greeting;
+mod banner;
 mod build_kind;
 mod server;
 mod server_for_files;

@@ -14,9 +14,9 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::admin::{self, ConfigTexts, StatusState};
+use crate::banner::print_banner;
 use crate::config::ServerSettings;
 use crate::contribution::Contribution;
-use crate::greeting::greet;
 use crate::ingester_routes::{self, IngesterControl};
 use crate::ports::Ports;
 use crate::process::Process;
@@ -110,7 +110,7 @@ pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> any
         match listen_for_sigterm_or_sigint() {
             Ok(signal) => {
                 state.set_ready(true);
-                greet(settings, &listening, clock.monotonic().saturating_sub(started));
+                print_banner(settings, &listening, clock.monotonic().saturating_sub(started));
                 wait_for_stop(&cluster, signal).await;
             }
             Err(error) => warn!(%error, "stopping, because signals cannot be received"),

@@ -57,9 +57,10 @@ pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>, bucket: Buc
     let tokens_file = Some(&settings.auth_tokens_file).filter(|file| !file.is_empty());
     let tokens = tokens_file.map(|file| TokensFile::open(file.as_ref()).map(Arc::new)).transpose()?;
     let peers = process.tls.peer_channels(settings);
-    let inquiries = ClusterRequestBroadcaster::new(cluster.ring_handle(), cluster.local_member_id().clone(), peers);
+    let broadcaster = ClusterRequestBroadcaster::new(cluster.ring_handle(), cluster.local_member_id().clone(), peers);
     let budget = crate::query_budget::create(process);
-    let deps = Deps { budget, settings, roles, cluster, clock, registry, limits: Arc::clone(&limits) as _, inquiries };
+    let deps =
+        Deps { budget, settings, roles, cluster, clock, registry, limits: Arc::clone(&limits) as _, broadcaster };
     let (store, fetching_symbols) = store::open(&deps, bucket, &limits).await?;
     // Build the ingester and the store-gateway first, because the other roles call them. A role that does not run in this process
     // contributes nothing.
@@ -102,7 +103,7 @@ struct Deps<'a> {
     clock: &'a SharedClock,
     registry: &'a Registry,
     limits: Arc<dyn LimitsSource>,
-    inquiries: Arc<ClusterRequestBroadcaster>,
+    broadcaster: Arc<ClusterRequestBroadcaster>,
     budget: Budget,
 }
 

@@ -65,9 +65,9 @@ pub(crate) async fn read_after(bucket: &Bucket, known: Option<u64>) -> Result<Ne
     let listed = bucket.list_after(FOLDER, known.map(key).as_deref()).await.map_err(to_status)?;
     let mut versions = Vec::from_iter(listed.iter().filter_map(|entry| version_of(&entry.key)));
     versions.sort_unstable();
-    let mut news =
+    let mut new_changes =
         NewChanges { last_version: versions.iter().copied().fold(marked, u64::max), ..NewChanges::default() };
-    let mut needed = news.last_version;
+    let mut needed = new_changes.last_version;
     // Read from newest to oldest, and stop at the first full snapshot. `needed` is the newest version that has not been read yet.
     'reading: for some in versions.rchunks(REQUESTS_AT_ONCE) {
         for found in join_all(some.iter().rev().map(|version| read(bucket, *version))).await {
@@ -77,19 +77,20 @@ pub(crate) async fn read_after(bucket: &Bucket, known: Option<u64>) -> Result<Ne
                     if change.version == needed {
                         needed = if is_snapshot { 0 } else { needed.saturating_sub(1) };
                     }
-                    news.changes.push(change);
+                    new_changes.changes.push(change);
                     if is_snapshot {
                         break 'reading;
                     }
                 }
-                Err(error) if error.code == ErrorCode::DataLoss => news.damage = Some(error.message),
+                Err(error) if error.code == ErrorCode::DataLoss => new_changes.damage = Some(error.message),
                 Err(error) => return Err(error),
             }
         }
     }
-    news.damage = news.damage.or_else(|| (needed > known.unwrap_or(0)).then(|| format!("{} is missing", key(needed))));
-    news.changes.reverse();
-    Ok(news)
+    new_changes.damage =
+        new_changes.damage.or_else(|| (needed > known.unwrap_or(0)).then(|| format!("{} is missing", key(needed))));
+    new_changes.changes.reverse();
+    Ok(new_changes)
 }
 
 /// Stores a change under its version number. Returns `false` if another writer has already used that number.

@@ -18,11 +18,11 @@ use flamelake_wire::admin::TenantState;
 use parking_lot::{Mutex, RwLock};
 use tracing::{error, info};
 
+use crate::access_tracker::AccessTracker;
 use crate::changes::{self, NewChanges};
 use crate::former_access::index_lost_tenants;
 use crate::records::{Change, Records, TenantRecord, TokenRecord};
 use crate::token_keys::{author_of, name_of};
-use crate::visits::AccessTracker;
 
 /// Maximum number of attempts to store a change while other processes write concurrently.
 const ATTEMPTS_MAX: u32 = 64;
@@ -47,7 +47,7 @@ pub struct TenantDirectory {
     pub(crate) limits: Arc<TenantLimits>,
     requires_creation: bool,
     pub(crate) state: RwLock<State>,
-    pub(crate) visits: Mutex<AccessTracker>,
+    pub(crate) access_tracker: Mutex<AccessTracker>,
     /// Held while this process stores a change, so that its own requests do not compete for the same version number.
     writing: tokio::sync::Mutex<()>,
     /// Whether this process has stored a change since it last updated the version marker.
@@ -113,14 +113,14 @@ impl TenantDirectory {
         limits: Arc<TenantLimits>,
         require_created_tenants: bool,
     ) -> Arc<Self> {
-        let (state, visits, writing, is_marker_due) = Default::default();
+        let (state, access_tracker, writing, is_marker_due) = Default::default();
         Arc::new(Self {
             bucket,
             clock,
             limits,
             requires_creation: require_created_tenants,
             state,
-            visits,
+            access_tracker,
             writing,
             is_marker_due,
         })
@@ -173,10 +173,10 @@ impl TenantDirectory {
 
     /// Reads the changes that other processes have stored. If the bucket fails, the cached records remain in use.
     pub(crate) async fn refresh(&self) -> Result<(), StatusError> {
-        let news = changes::read_after(&self.bucket, self.version()).await;
+        let new_changes = changes::read_after(&self.bucket, self.version()).await;
         let mut state = self.state.write();
-        state.is_unconfirmed = news.is_err();
-        let NewChanges { changes, last_version, damage } = news?;
+        state.is_unconfirmed = new_changes.is_err();
+        let NewChanges { changes, last_version, damage } = new_changes?;
         match &damage {
             Some(why) if state.damage.is_none() => {
                 error!(
@@ -343,12 +343,12 @@ impl TenantDirectory {
         else {
             return Ok(None);
         };
-        let news = changes::read_after(&self.bucket, self.version()).await?;
+        let new_changes = changes::read_after(&self.bucket, self.version()).await?;
         let mut all = self.snapshot();
-        for Change { is_snapshot, records, .. } in news.changes {
+        for Change { is_snapshot, records, .. } in new_changes.changes {
             all.records = overlay(if is_snapshot { Records::default() } else { all.records }, records);
         }
-        all.version = last_version.max(news.last_version) + 1;
+        all.version = last_version.max(new_changes.last_version) + 1;
         self.append(by, &format!("repair, because {damage}"), all).await?;
         self.refresh().await.map(|()| Some(damage))
     }
@@ -437,19 +437,19 @@ impl TenantAndTokenDirectory for TenantDirectory {
         self.version()
     }
 
-    fn record_request(&self, visit: AccessAttempt<'_>) {
+    fn record_request(&self, attempt: AccessAttempt<'_>) {
         let state = self.state.read();
-        let token = state.find_by_hash(visit.sha256).map(|(_, token)| token);
-        let visit = match token.map(|token| &token.tenants[..]) {
+        let token = state.find_by_hash(attempt.sha256).map(|(_, token)| token);
+        let attempt = match token.map(|token| &token.tenants[..]) {
             // A client whose token is for one tenant may omit the tenant header.
-            Some([only]) if visit.tenant.is_empty() => AccessAttempt { tenant: only, ..visit },
+            Some([only]) if attempt.tenant.is_empty() => AccessAttempt { tenant: only, ..attempt },
             // A client may have put its token in the tenant header by mistake. The authentication layer detects that only for operators'
             // tokens, so hide customers' tokens here. Also replace the reason for the refusal, which may quote the header.
-            _ if visit.refusal.is_some() && state.may_contain_token(visit.tenant) => {
-                AccessAttempt { tenant: "", refusal: Some(MISPLACED_TOKEN), ..visit }
+            _ if attempt.refusal.is_some() && state.may_contain_token(attempt.tenant) => {
+                AccessAttempt { tenant: "", refusal: Some(MISPLACED_TOKEN), ..attempt }
             }
-            _ => visit,
+            _ => attempt,
         };
-        self.visits.lock().note(visit, self.now_ms());
+        self.access_tracker.lock().note(attempt, self.now_ms());
     }
 }

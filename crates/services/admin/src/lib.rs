@@ -12,7 +12,7 @@
 mod records;
 mod token_keys;
 mod changes;
-mod visits;
+mod access_tracker;
 mod directory;
 mod service;
 mod members;
@@ -30,14 +30,14 @@ mod rounds;
 mod http;
 mod settings;
 mod copy;
-mod rewind;
+mod rollback;
 mod restore;
 
 pub use copy::TenantsAndTokensSnapshot;
 pub use directory::TenantDirectory;
 pub use records::RestoreRecord;
 pub use restore::{TenantRestoreRequest, TenantsInRestoreTarget};
-pub use rewind::{RollbackOutcome, TenantsAndTokensRollback};
+pub use rollback::{RollbackOutcome, TenantsAndTokensRollback};
 pub use service::{AdminService, AdminServiceDeps};
 pub use settings::TenantSettings;
 pub use tenant_list::{UnflushedTenants, list_unflushed_tenants};

@@ -14,11 +14,11 @@ use flamelake_wire::cluster::{ClusterMemberHealth, RingReport};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::access_tracker::AccessTracker;
 use crate::changes::to_status;
 use crate::directory::State;
 use crate::records::{Change, Records};
 use crate::service::AdminService;
-use crate::visits::AccessTracker;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum MemberRequest {
@@ -53,9 +53,9 @@ impl ClusterBroadcastHandler for AdminService {
             MemberRequest::Meters(tenant) => {
                 encode_cluster_message_as_json(&(&self.run_id, self.read_own_meters(tenant.as_deref())))
             }
-            MemberRequest::TokenUses => encode_cluster_message_as_json(&directory.visits.lock().list_uses()),
+            MemberRequest::TokenUses => encode_cluster_message_as_json(&directory.access_tracker.lock().list_uses()),
             MemberRequest::RefusedSenders => {
-                encode_cluster_message_as_json(&directory.visits.lock().list_refused(self.now_ms()))
+                encode_cluster_message_as_json(&directory.access_tracker.lock().list_refused(self.now_ms()))
             }
             MemberRequest::Health => {
                 let problem = directory.state.read().check().err().map(|error| error.message).unwrap_or_default();

@@ -10,10 +10,10 @@ use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SystemClock;
 use flamelake_wire::admin::TenantState;
 
+use crate::access_tracker::AccessTracker;
 use crate::directory::{State, TenantDirectory};
 use crate::records::{Records, TenantRecord};
 use crate::usage::Month;
-use crate::visits::AccessTracker;
 
 fn open(bucket: &Bucket) -> Arc<TenantDirectory> {
     TenantDirectory::new(
@@ -143,9 +143,9 @@ async fn a_life_outlasts_a_release_that_drops_the_field() {
 
 #[test]
 fn strangers_do_not_displace_a_known_token() {
-    let mut visits = AccessTracker::default();
+    let mut access_tracker = AccessTracker::default();
     for (at_ms, token) in (0..10_000).zip(["agent"].into_iter().chain(std::iter::repeat(""))) {
-        visits.note(
+        access_tracker.note(
             AccessAttempt {
                 token,
                 sha256: "",
@@ -156,7 +156,7 @@ fn strangers_do_not_displace_a_known_token() {
             at_ms,
         );
     }
-    let refused = visits.list_refused(10_000);
+    let refused = access_tracker.list_refused(10_000);
     assert!(
         refused.len() <= 1000
             && refused[0].sender.tenant.len() == 200

@@ -6,10 +6,10 @@ use flamelake_model::{DAY_MS, StatusError};
 use flamelake_object_storage::{StorageError, StoredObjectMetadata};
 use futures::future::join_all;
 
+use crate::access_tracker::{LastTokenUses, merge_uses};
 use crate::changes::{REQUESTS_AT_ONCE, to_status};
 use crate::members::MemberRequest;
 use crate::service::AdminService;
-use crate::visits::{LastTokenUses, merge_uses};
 
 pub(crate) const USES_FOLDER: &str = "admin/token-uses/";
 

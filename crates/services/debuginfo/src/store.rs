@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use flamelake_model::{StatusError, TenantId};
-use flamelake_object_storage::{Bucket, RoomClaim, RoomPurpose, StorageError};
+use flamelake_object_storage::{Bucket, SpacePurpose, SpaceReservation, StorageError};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -181,7 +181,7 @@ impl Store {
         offset: u64,
         bytes: Bytes,
     ) -> Result<(), StatusError> {
-        let _room = self.claim_room(bytes.len() as u64).await?;
+        let _room = self.reserve_space(bytes.len() as u64).await?;
         self.put(&part_key(tenant, id, offset), bytes).await
     }
 
@@ -229,7 +229,7 @@ impl Store {
         table: &StoredTable,
         bytes: Bytes,
     ) -> Result<(), StatusError> {
-        let _room = self.claim_room(bytes.len() as u64).await?;
+        let _room = self.reserve_space(bytes.len() as u64).await?;
         self.put(&key(tenant, id, SYMBOLS), bytes).await?;
         self.put(&key(tenant, id, TABLE), json(table).into()).await
     }
@@ -274,8 +274,8 @@ impl Store {
     }
 
     /// Sets room aside below `compactor.retention-size`, or fails with `resource_exhausted`.
-    pub(crate) async fn claim_room(&self, bytes: u64) -> Result<RoomClaim, StatusError> {
-        self.bucket.claim_room(bytes, RoomPurpose::Addition).await.map_err(status)
+    pub(crate) async fn reserve_space(&self, bytes: u64) -> Result<SpaceReservation, StatusError> {
+        self.bucket.reserve_space(bytes, SpacePurpose::Addition).await.map_err(status)
     }
 
     async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StatusError> {

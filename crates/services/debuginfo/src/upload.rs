@@ -179,7 +179,7 @@ impl DebugInfoUploads {
         self.check_file_size(tenant, id, offset.saturating_add(announced_bytes)).await?;
         let check_room = async {
             self.quota.check(tenant, announced_bytes).await?;
-            drop(self.store.claim_room(announced_bytes).await?);
+            drop(self.store.reserve_space(announced_bytes).await?);
             Ok(())
         };
         self.drop_if_refused(tenant, id, check_room.await).await?;
@@ -228,7 +228,7 @@ impl DebugInfoUploads {
         let replace = async {
             if listed.has_table {
                 // The old table must stay if the new one has no room.
-                drop(self.store.claim_room(bytes.len() as u64).await?);
+                drop(self.store.reserve_space(bytes.len() as u64).await?);
                 self.store.drop_marker(tenant, &id).await?;
             }
             self.store.finish(tenant, &id, &table, bytes).await

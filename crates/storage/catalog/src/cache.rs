@@ -6,7 +6,7 @@
 //!
 //! If the main segment is full, newcomer A evicts settled tenant B only if A was used twice since B's last use, or if B has long been idle.
 
-mod traces;
+mod ghosts;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use std::time::Duration;
 use flamelake_model::TenantId;
 use flamelake_runtime::clock::MonotonicAndWallTime;
 
-use self::traces::EvictedCatalogs;
+use self::ghosts::EvictedCatalogs;
 use crate::footprint::{state_bytes, state_bytes_after};
 use crate::{CatalogConfig, CatalogError, CatalogState};
 
@@ -24,7 +24,7 @@ use crate::{CatalogConfig, CatalogError, CatalogState};
 const NEWCOMERS_SHARE: usize = 32;
 /// The cache keeps a small record of each evicted catalog, with its version and the last flushed segment of each write-ahead log. These
 /// records may use the fraction `1 / TRACES_SHARE` of the cache's bytes.
-const TRACES_SHARE: usize = 8;
+const GHOSTS_SHARE: usize = 8;
 /// A tenant in the cache's main segment counts as idle if its catalog has not been checked against the bucket for this long. Any newly
 /// cached tenant may then evict it.
 const IDLE: Duration = Duration::from_secs(3600);
@@ -109,7 +109,7 @@ pub(crate) struct Cache {
     entries: HashMap<TenantId, Entry>,
     newcomers: Queue,
     settled: Queue,
-    traces: EvictedCatalogs,
+    ghosts: EvictedCatalogs,
     /// For each tenant name, how often a tenant of that name had been erased when its catalog was last used. If the number is higher now,
     /// the cached catalog belongs to an erased tenant and must be dropped.
     endings: HashMap<TenantId, u64>,
@@ -123,14 +123,14 @@ impl Cache {
         let max = Size {
             tenants: config.cached_tenants_max,
             blocks: config.cached_blocks_max,
-            bytes: bytes - bytes / TRACES_SHARE,
+            bytes: bytes - bytes / GHOSTS_SHARE,
         };
         Self {
             entries: HashMap::new(),
             newcomers: Queue::default(),
             settled: Queue::default(),
             endings: HashMap::new(),
-            traces: EvictedCatalogs::new(bytes / TRACES_SHARE),
+            ghosts: EvictedCatalogs::new(bytes / GHOSTS_SHARE),
             max,
             tick: 0,
         }
@@ -154,7 +154,7 @@ impl Cache {
     pub(crate) fn last_seen(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
         match self.entries.get(tenant) {
             Some(Entry { confirmed, .. }) => confirmed.store_error.is_none().then(|| Arc::clone(&confirmed.state)),
-            None => self.traces.get(tenant).map(|trace| Arc::new(trace.to_state())),
+            None => self.ghosts.get(tenant).map(|ghost| Arc::new(ghost.to_state())),
         }
     }
 
@@ -166,7 +166,7 @@ impl Cache {
                 let age = |of: &ConfirmedState| (of.state.version, of.at.monotonic);
                 age(old) > age(&confirmed) && old.store_error.is_none()
             }
-            None => self.traces.get(tenant).is_some_and(|trace| trace.version > confirmed.state.version),
+            None => self.ghosts.get(tenant).is_some_and(|ghost| ghost.version > confirmed.state.version),
         };
         if is_outdated {
             return;
@@ -181,7 +181,7 @@ impl Cache {
                 Entry { confirmed, bytes, used, ..old }
             }
             None => {
-                let used_before = self.traces.remove(tenant).map_or(0, |trace| trace.used);
+                let used_before = self.ghosts.remove(tenant).map_or(0, |ghost| ghost.used);
                 Entry { bytes: state_bytes(state), confirmed, used, used_before, is_settled: false }
             }
         };
@@ -193,7 +193,7 @@ impl Cache {
     /// Removes everything that is known about a tenant, so that the next load relies on the bucket alone.
     pub(crate) fn forget(&mut self, tenant: &TenantId) {
         self.remove(tenant);
-        self.traces.remove(tenant);
+        self.ghosts.remove(tenant);
     }
 
     /// Drops the cached state if the tenant has been erased since it was cached. The old state would make the catalog
@@ -243,7 +243,7 @@ impl Cache {
         // A repaired state that could not be stored has a version that never existed in the bucket. Do not record that
         // version, or it would look like a lost commit.
         if let Some(entry) = self.remove(tenant).filter(|entry| entry.confirmed.store_error.is_none()) {
-            self.traces.insert(tenant, &entry.confirmed.state, entry.used);
+            self.ghosts.insert(tenant, &entry.confirmed.state, entry.used);
         }
     }
 

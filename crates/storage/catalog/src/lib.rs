@@ -67,7 +67,7 @@ pub use flamelake_block::shard::Shard;
 pub use grace::{BlockRemovalCondition, CleanupOnset, GracePeriodProgress};
 pub use inventory::estimate_disk_bytes;
 pub use keys::damaged_blocks_folder;
-pub use marks::{IngestersToQuery, UnflushedRowsMarker};
+pub use marks::{IngesterMark, IngestersToQuery};
 pub use partition_list_cache::{PartitionList, PartitionSummary, ServiceWithProfileTypes};
 pub use predicate::{DeletePredicate, SeriesMatchOutcome};
 pub use ranges::is_non_final_block_of_flush;

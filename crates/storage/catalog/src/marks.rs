@@ -11,10 +11,10 @@ use flamelake_block::meta::Ulid;
 
 use crate::{CatalogState, CatalogStore, Commit};
 
-/// The prefix that distinguishes the key of an [`UnflushedRowsMarker`] from the name of a real write-ahead log. The two cannot collide,
+/// The prefix that distinguishes the key of an [`IngesterMark`] from the name of a real write-ahead log. The two cannot collide,
 /// because ingester names contain no colon.
 const PREFIX: &str = "open:";
-/// The wildcard that stands for the log name in an [`UnflushedRowsMarker`] that applies to all write-ahead logs.
+/// The wildcard that stands for the log name in an [`IngesterMark`] that applies to all write-ahead logs.
 const ANY_LOG: &str = "*";
 
 /// A catalog entry which says that a write-ahead log may hold rows of the tenant that are not in blocks yet. Commits add and remove these
@@ -22,12 +22,12 @@ const ANY_LOG: &str = "*";
 ///
 /// Each marker has a unique id. A delayed commit that removes an old marker therefore cannot remove a newer marker of the same log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct UnflushedRowsMarker {
+pub struct IngesterMark {
     log: String,
     id: Ulid,
 }
 
-impl UnflushedRowsMarker {
+impl IngesterMark {
     /// Returns the name of the write-ahead log that may hold unflushed rows, as `<ingester>/<epoch>`. Returns `None` if this marker applies
     /// to all logs, which happens after a catalog repair.
     pub fn log_name(&self) -> Option<&str> {
@@ -46,7 +46,7 @@ impl UnflushedRowsMarker {
     }
 
     /// Parses a key from the catalog's map of log positions. Returns `None` if the key is the name of a real write-ahead log instead of an
-    /// [`UnflushedRowsMarker`].
+    /// [`IngesterMark`].
     pub fn from_key(catalog_key: &str) -> Option<Self> {
         let (log, id) = catalog_key.strip_prefix(PREFIX)?.rsplit_once('/')?;
         let mark = Self { log: log.to_owned(), id: Ulid::from_string(id).ok()? };
@@ -55,20 +55,17 @@ impl UnflushedRowsMarker {
     }
 }
 
-impl fmt::Display for UnflushedRowsMarker {
+impl fmt::Display for IngesterMark {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.log_name().unwrap_or("any log, because marks were lost"))
     }
 }
 
 impl Commit {
-    /// Creates a commit that adds `markers_to_add`, removes `markers_to_remove`, and changes no blocks.
-    pub fn from_marker_changes(
-        markers_to_add: &[UnflushedRowsMarker],
-        markers_to_remove: &[UnflushedRowsMarker],
-    ) -> Self {
-        let covered = markers_to_add.iter().map(|mark| (mark.key(), (0, 1))).collect();
-        Self { covered, drop_logs: markers_to_remove.iter().map(UnflushedRowsMarker::key).collect(), ..Self::default() }
+    /// Creates a commit that adds `marks_to_open`, removes `marks_to_close`, and changes no blocks.
+    pub fn from_mark_changes(marks_to_open: &[IngesterMark], marks_to_close: &[IngesterMark]) -> Self {
+        let covered = marks_to_open.iter().map(|mark| (mark.key(), (0, 1))).collect();
+        Self { covered, drop_logs: marks_to_close.iter().map(IngesterMark::key).collect(), ..Self::default() }
     }
 }
 
@@ -84,21 +81,21 @@ pub enum IngestersToQuery<'a> {
 impl CatalogState {
     /// Returns the ingesters whose write-ahead logs may hold rows of this tenant that are not in blocks yet.
     pub fn ingesters_with_unflushed_rows(&self) -> IngestersToQuery<'_> {
-        let names: Option<BTreeSet<&str>> = self.marks.iter().map(UnflushedRowsMarker::ingester).collect();
+        let names: Option<BTreeSet<&str>> = self.marks.iter().map(IngesterMark::ingester).collect();
         names.map_or(IngestersToQuery::All, IngestersToQuery::Only)
     }
 }
 
 impl CatalogStore {
-    /// Generates a new [`UnflushedRowsMarker`], which says that the write-ahead log `log_name` may hold unflushed rows. It takes effect only
+    /// Generates a new [`IngesterMark`], which says that the write-ahead log `log_name` may hold unflushed rows. It takes effect only
     /// once a commit has added it to the catalog.
-    pub fn generate_unflushed_rows_marker(&self, log_name: &str) -> UnflushedRowsMarker {
-        UnflushedRowsMarker { log: log_name.to_owned(), id: self.new_id() }
+    pub fn generate_mark(&self, log_name: &str) -> IngesterMark {
+        IngesterMark { log: log_name.to_owned(), id: self.new_id() }
     }
 
-    /// Generates an [`UnflushedRowsMarker`] which says that any write-ahead log may hold unflushed rows. A catalog repair replaces all
+    /// Generates an [`IngesterMark`] which says that any write-ahead log may hold unflushed rows. A catalog repair replaces all
     /// existing markers with this one, because it cannot know which logs hold such rows.
-    pub(crate) fn new_mark_for_all_logs(&self) -> UnflushedRowsMarker {
-        self.generate_unflushed_rows_marker(ANY_LOG)
+    pub(crate) fn new_mark_for_all_logs(&self) -> IngesterMark {
+        self.generate_mark(ANY_LOG)
     }
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::commit::{CATALOG_FORMAT_WITH_SHARDS, Commit, FORMAT, RemovalReason, StoredCommit, check_format};
 use crate::entry::to_catalog_entry;
-use crate::marks::UnflushedRowsMarker;
+use crate::marks::IngesterMark;
 use crate::ranges::subtract;
 
 /// How many of the newest blocks are compared with a newly added block, to find an equal list of log ranges. Blocks with equal lists share
@@ -32,7 +32,7 @@ pub struct CatalogState {
     /// are in blocks. A missing entry means 0.
     pub covered: BTreeMap<String, u64>,
     /// Records which write-ahead logs may hold rows of the tenant that are not in blocks yet.
-    pub marks: BTreeSet<UnflushedRowsMarker>,
+    pub marks: BTreeSet<IngesterMark>,
     /// No block with this id or a lower one can be added. This keeps a delayed commit from adding a block whose files were already deleted
     /// as garbage.
     pub floor: Ulid,
@@ -141,14 +141,14 @@ impl CatalogState {
     }
 
     /// Returns the value that the catalog currently has for a key of [`Commit::covered`]. For the name of a write-ahead log, that is the
-    /// log's last flushed segment. For the key of an [`UnflushedRowsMarker`], it is 1 if the catalog contains that marker, and 0 otherwise.
+    /// log's last flushed segment. For the key of an [`IngesterMark`], it is 1 if the catalog contains that mark, and 0 otherwise.
     pub(crate) fn position(&self, key: &str) -> u64 {
-        UnflushedRowsMarker::from_key(key)
+        IngesterMark::from_key(key)
             .map_or_else(|| self.last_flushed_segment(key), |mark| u64::from(self.marks.contains(&mark)))
     }
 
     fn set_position(&mut self, key: &str, to: u64) {
-        match UnflushedRowsMarker::from_key(key) {
+        match IngesterMark::from_key(key) {
             Some(mark) => drop(self.marks.insert(mark)),
             None => drop(self.covered.insert(key.to_owned(), to)),
         }
@@ -270,7 +270,7 @@ impl CatalogState {
             self.reasons.remove(block);
         }
         for log in &commit.drop_logs {
-            match UnflushedRowsMarker::from_key(log) {
+            match IngesterMark::from_key(log) {
                 Some(mark) => drop(self.marks.remove(&mark)),
                 None => drop(self.covered.remove(log)),
             }

@@ -188,7 +188,7 @@ impl CatalogStore {
         Ulid::from_parts(now_ms.max(after.timestamp_ms() + 1), self.inner.clock.random())
     }
 
-    /// Generates a unique id for a commit, a catalog repair or an `UnflushedRowsMarker`. That marker is the catalog entry which says that a
+    /// Generates a unique id for a commit, a catalog repair or an `IngesterMark`. That mark is the catalog entry which says that a
     /// write-ahead log holds unflushed rows of the tenant.
     pub(crate) fn new_id(&self) -> Ulid {
         Ulid::from_parts(u64::try_from(self.now_ms()).unwrap_or(0), self.inner.clock.random())

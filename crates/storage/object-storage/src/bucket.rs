@@ -28,7 +28,7 @@ use self::arbiter::ConcurrentWriteArbiter;
 use self::local_cache::ObjectDiskCache;
 use self::size_limit::SizeLedger;
 use self::upload::ObjectUpload;
-use crate::disk::{Disk, DiskShortage, FreeSpaceLevel, RoomPurpose};
+use crate::disk::{Disk, DiskShortage, FreeSpaceLevel, SpacePurpose};
 use crate::error::StorageError;
 use crate::hedge::{HedgeBudget, hedged};
 use crate::leftovers::is_file_of_finder;
@@ -282,7 +282,7 @@ impl Bucket {
 
     /// Fails if `bytes` of a block would take the part of the disk's reserve that the catalogs and the cleanup need. Other writers use the
     /// disk too, so call this again before the last file of a block.
-    pub fn check_free_space_for_block(&self, bytes: u64, purpose: RoomPurpose) -> Result<(), StorageError> {
+    pub fn check_free_space_for_block(&self, bytes: u64, purpose: SpacePurpose) -> Result<(), StorageError> {
         let has_room = self.inner.disk.as_ref().is_none_or(|disk| disk.has_room_for_block(bytes, purpose));
         if has_room { Ok(()) } else { Err(StorageError::OnlyReserveLeft) }
     }

@@ -22,7 +22,7 @@ const CLEANUP_SHARE: u64 = 2;
 
 /// What room is needed for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RoomPurpose {
+pub enum SpacePurpose {
     /// A copy whose source is deleted afterwards. It may take the room that additions leave.
     Replacement,
     /// Data that stays, such as an upload. It must leave room for merges and rewrites.
@@ -109,12 +109,12 @@ impl Disk {
     }
 
     /// Whether `bytes` of a block fit without taking the part of the reserve that blocks must leave.
-    pub(crate) fn has_room_for_block(&self, bytes: u64, purpose: RoomPurpose) -> bool {
+    pub(crate) fn has_room_for_block(&self, bytes: u64, purpose: SpacePurpose) -> bool {
         let Ok(stats) = fs4::statvfs(&self.folder) else { return true };
         let left_bytes = stats.available_space().saturating_sub(bytes);
         let share = match purpose {
-            RoomPurpose::Addition => CLEANUP_SHARE,
-            RoomPurpose::Replacement => CATALOG_SHARE,
+            SpacePurpose::Addition => CLEANUP_SHARE,
+            SpacePurpose::Replacement => CATALOG_SHARE,
         };
         find_shortage(left_bytes, stats.total_space(), self.reserve_bytes_max)
             .is_none_or(|shortage| left_bytes >= shortage.reserve_bytes / share)

@@ -29,11 +29,11 @@ pub mod suite;
 
 pub use bucket::arbiter::{ConcurrentWriteArbiter, ConcurrentWriteArbiterError, InterruptedWriteCleanupReport};
 pub use bucket::local_cache::{ObjectDiskCache, ObjectDiskCacheConfig};
-pub use bucket::size_limit::{BytesByFolder, DISK_PAGE_BYTES, RoomClaim, SizeLimit};
+pub use bucket::size_limit::{BytesByFolder, DISK_PAGE_BYTES, SizeLimit, SpaceReservation};
 pub use bucket::upload::ObjectUpload;
 pub use bucket::{Bucket, BucketDependencies, PutOutcome, StoredObjectMetadata};
 pub use config::{AzureConfig, FilesystemConfig, GcsConfig, S3Config, StorageConfig, StorageFaultInjectionConfig};
-pub use disk::{DiskShortage, FreeSpaceLevel, RoomPurpose};
+pub use disk::{DiskShortage, FreeSpaceLevel, SpacePurpose};
 pub use error::StorageError;
 pub use leftovers::{is_file_of_finder, remove_emptied_folder, remove_unfinished_files};
 pub use numbered::{DocumentUpdate, DocumentVersionId, VersionWriteOutcome, VersionedTenantDocument};

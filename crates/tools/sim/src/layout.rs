@@ -91,22 +91,22 @@ pub(crate) fn common_format(
 /// responsible for one tenant, and both help with the merges. In the other, both are responsible for all tenants and race with each other.
 #[derive(Debug)]
 pub(crate) struct CompactorOwnership {
-    seat: Option<CompactorIndexAndCount>,
+    position: Option<CompactorIndexAndCount>,
 }
 
 impl CompactorOwnership {
     pub(crate) fn new(layout: Layout, name: &str) -> Self {
-        let seat = CompactorIndexAndCount { index: usize::from(name == SECOND_COMPACTOR), count: 2 };
-        Self { seat: layout.0.is_multiple_of(5).then_some(seat) }
+        let position = CompactorIndexAndCount { index: usize::from(name == SECOND_COMPACTOR), count: 2 };
+        Self { position: layout.0.is_multiple_of(5).then_some(position) }
     }
 }
 
 impl TenantOwnership for CompactorOwnership {
     fn owns(&self, tenant: &TenantId) -> bool {
-        self.seat.is_none_or(|seat| tenant.as_str().len() % seat.count == seat.index)
+        self.position.is_none_or(|position| tenant.as_str().len() % position.count == position.index)
     }
 
-    fn seat(&self) -> Option<CompactorIndexAndCount> {
-        self.seat
+    fn position(&self) -> Option<CompactorIndexAndCount> {
+        self.position
     }
 }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use flamelake_api::roles::{
     AppendRequest, FlushedBlock, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
 };
-use flamelake_catalog::{CatalogError, CatalogState, CatalogStore, Commit, StoredCommit, UnflushedRowsMarker};
+use flamelake_catalog::{CatalogError, CatalogState, CatalogStore, Commit, IngesterMark, StoredCommit};
 use flamelake_journal::log::{ReplayableLog, SegmentPutError, SegmentStream, WritableLog};
 use flamelake_journal::{JournalError, JournalMetrics, LogId, LogStore};
 use flamelake_model::{StatusError, TenantId};
@@ -44,7 +44,7 @@ pub enum PlantedBug {
     /// Expired blocks are removed without a grace period.
     RetentionWithoutGrace,
     /// An ingester fails to record in the catalog that its write-ahead log holds unflushed rows of the tenant. Its commit omits that entry,
-    /// the `UnflushedRowsMarker`.
+    /// the `IngesterMark`.
     MissingMark,
     /// An ingester answers for every block that it was ever offered, even if a merge or a delete has replaced it since.
     AnswerForReplacedBlocks,
@@ -95,10 +95,7 @@ impl PlantedBug {
             return bytes;
         }
         let Ok(mut stored) = StoredCommit::parse(&bytes) else { return bytes };
-        stored
-            .commit
-            .covered
-            .retain(|key, _| UnflushedRowsMarker::from_key(key).is_some() != (self == Self::MissingMark));
+        stored.commit.covered.retain(|key, _| IngesterMark::from_key(key).is_some() != (self == Self::MissingMark));
         stored.to_bytes().into()
     }
 

@@ -213,12 +213,14 @@ async fn one_querier_watches_a_tenant_and_another_takes_over() -> anyhow::Result
         Ok(gauges[0] + gauges[1] == 1.0)
     })
     .await?;
-    let (owner, heir) = if gauges[0] == 1.0 { ("one", "two") } else { ("two", "one") };
+    let (owner, successor) = if gauges[0] == 1.0 { ("one", "two") } else { ("two", "one") };
     cluster.server(owner).kill()?;
-    wait_until("the heir's gauge", async || Ok(cluster.server(heir).metric("flamelake_findings_open").await? == 1.0))
-        .await?;
+    wait_until("the successor's gauge", async || {
+        Ok(cluster.server(successor).metric("flamelake_findings_open").await? == 1.0)
+    })
+    .await?;
     // Do not compare the finding's cost, because the server recomputes it once an hour, which may have just happened.
-    let kept = get(&cluster.client(heir), "findings").await?;
+    let kept = get(&cluster.client(successor), "findings").await?;
     let is_kept = |name: &str| kept["findings"][0][name] == found["findings"][0][name];
     ensure!(list(&kept) == list(&found) && ["id", "found_ms", "evidence"].into_iter().all(is_kept), "{kept}");
     Ok(())

@@ -9,7 +9,7 @@
 
 mod plan;
 mod progress_file;
-mod rhythm;
+mod cadence;
 mod source;
 mod join;
 mod job;

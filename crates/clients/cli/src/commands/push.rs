@@ -30,7 +30,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use prost::Message as _;
 use uuid::Uuid;
 
-use self::cumulative::{SeriesKey, Treatment};
+use self::cumulative::{CumulativeHandling, SeriesKey};
 pub(super) use self::folder::list_files;
 use crate::output::terminal::{escape_controls, print_to_stderr, print_to_stdout};
 use crate::pprof_endpoint::{Credentials, is_address};
@@ -98,7 +98,7 @@ struct PushInput {
     /// Whether the file was found in a folder. Such a file is skipped if it is not a profile.
     is_found: bool,
     /// How the file's cumulative values are handled, if it has any.
-    treatment: Treatment,
+    handling: CumulativeHandling,
     /// The previous file of the same process, against which this file's cumulative values are compared.
     earlier: Option<PathBuf>,
     /// The downloaded profile, if `path` is a URL.
@@ -136,7 +136,7 @@ pub(super) fn label(text: &str) -> Result<(String, String), String> {
 
 impl PushInput {
     fn new(path: PathBuf, push: Push, is_found: bool) -> Self {
-        Self { path, push, is_found, treatment: Treatment::Whole, earlier: None, fetched: None }
+        Self { path, push, is_found, handling: CumulativeHandling::Whole, earlier: None, fetched: None }
     }
 
     /// Creates the input for a file or URL argument. A URL is downloaded at once.
@@ -179,7 +179,7 @@ impl PushInput {
         let (bytes, plain) = self.read()?;
         let format = self.push.format.map_or_else(|| detect_format(&plain), Ok)?;
         let (request, note) = match format {
-            _ if format == ProfileFileFormat::Pprof || self.treatment != Treatment::Whole => {
+            _ if format == ProfileFileFormat::Pprof || self.handling != CumulativeHandling::Whole => {
                 let (path, plain) =
                     self.subtractable(&self.path, plain).context("the file changed while it was being pushed")?;
                 let (parts, note) = self.treat(&plain)?;
@@ -229,8 +229,8 @@ impl PushInput {
         };
         let earlier = self.earlier.as_ref().map(load).transpose()?;
         let earlier = earlier.as_ref().map(|(name, profile)| (name.as_str(), profile));
-        let parts = self.treatment.apply(&profile, earlier.map(|(_, profile)| profile));
-        Ok((parts, Some(self.treatment.describe(&profile, earlier))))
+        let parts = self.handling.apply(&profile, earlier.map(|(_, profile)| profile));
+        Ok((parts, Some(self.handling.describe(&profile, earlier))))
     }
 
     /// Reads this file's labels and profile, to plan which files are subtracted from each other. Returns `None` on errors, which are
@@ -376,9 +376,10 @@ impl Push {
         }
         if !self.no_subtract && sources.len() > 1 {
             let treatments = cumulative::plan(sources.len(), |file| sources[file].load());
-            for (file, treatment) in treatments.into_iter().enumerate() {
-                sources[file].treatment = treatment.unwrap_or(Treatment::Whole);
-                sources[file].earlier = treatment.and_then(Treatment::earlier).map(|at| sources[at].path.clone());
+            for (file, handling) in treatments.into_iter().enumerate() {
+                sources[file].handling = handling.unwrap_or(CumulativeHandling::Whole);
+                sources[file].earlier =
+                    handling.and_then(CumulativeHandling::earlier).map(|at| sources[at].path.clone());
             }
         }
         Ok(sources)

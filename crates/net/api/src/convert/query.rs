@@ -171,12 +171,15 @@ impl TryFrom<v1::SampleFilter> for SampleFilter {
 
 impl From<&IngesterQuery> for ingester::v1::QueryRequest {
     fn from(request: &IngesterQuery) -> Self {
-        let mark = |mark: &WalFlushWatermark| ingester::v1::Watermark { log: mark.log.clone(), through: mark.through };
+        let watermark = |watermark: &WalFlushWatermark| ingester::v1::Watermark {
+            log: watermark.log.clone(),
+            through: watermark.through,
+        };
         let block = |block: &FlushedBlock| ingester::v1::FlushedBlock { id: block.id.clone(), log: block.log.clone() };
         Self {
             tenant: request.tenant.to_string(),
             catalog_version: request.catalog_version,
-            watermarks: request.watermarks.iter().map(mark).collect(),
+            watermarks: request.watermarks.iter().map(watermark).collect(),
             offered_blocks: request.offered_blocks.iter().map(block).collect(),
             query: Some((&request.query).into()),
             is_background: request.is_background,
@@ -188,12 +191,13 @@ impl TryFrom<ingester::v1::QueryRequest> for IngesterQuery {
     type Error = StatusError;
 
     fn try_from(request: ingester::v1::QueryRequest) -> Result<Self, StatusError> {
-        let mark = |mark: ingester::v1::Watermark| WalFlushWatermark { log: mark.log, through: mark.through };
+        let watermark =
+            |watermark: ingester::v1::Watermark| WalFlushWatermark { log: watermark.log, through: watermark.through };
         let block = |block: ingester::v1::FlushedBlock| FlushedBlock { id: block.id, log: block.log };
         Ok(Self {
             tenant: parse_tenant_id(&request.tenant)?,
             catalog_version: request.catalog_version,
-            watermarks: request.watermarks.into_iter().map(mark).collect(),
+            watermarks: request.watermarks.into_iter().map(watermark).collect(),
             offered_blocks: request.offered_blocks.into_iter().map(block).collect(),
             query: request.query.ok_or_else(|| missing("query"))?.try_into()?,
             is_background: request.is_background,

@@ -145,7 +145,7 @@ impl Compactor {
     ) -> Result<Arc<CatalogState>, ProfileDeletionError> {
         // With `compactor.retention-size`, this deletes the blocks that earlier steps have replaced. A delete goes on even if no room is
         // left, because it frees space, and needs only one block's worth at a time.
-        let _room = self.claim_room(source.bytes).await?;
+        let _room = self.reserve_space(source.bytes).await?;
         let (rest, removed) = self.write_rest(tenant, folder, state, source, predicate).await?;
         // Store the counts of removed rows before the commit. In the opposite order, a crash in between would leave these rows out of the
         // delete's final report.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flamelake_block::writer::{FinishedBlock, UploadPart};
 use flamelake_model::{ErrorCode, HasErrorCode as _};
-use flamelake_object_storage::{Bucket, ObjectUpload, RoomPurpose, StorageError};
+use flamelake_object_storage::{Bucket, ObjectUpload, SpacePurpose, StorageError};
 use tracing::warn;
 
 use crate::error::MergeError;
@@ -80,7 +80,7 @@ impl Uploads {
     }
 
     fn check_free_space(&self, key: &str, bytes: &[u8]) -> Result<(), MergeError> {
-        let checked = self.bucket.check_free_space_for_block(bytes.len() as u64, RoomPurpose::Replacement);
+        let checked = self.bucket.check_free_space_for_block(bytes.len() as u64, SpacePurpose::Replacement);
         checked.map_err(|source| MergeError::Upload { key: key.to_owned(), source })
     }
 

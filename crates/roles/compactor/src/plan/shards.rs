@@ -145,10 +145,10 @@ impl Window<'_> {
             // blocks, unless a larger shard that contains it still has blocks. Splitting those will add blocks here, so the merge waits.
             if shard.hash_prefix_length() < bits {
                 let split_bits = (bits - shard.hash_prefix_length()).min(SPLIT_BITS_MAX);
-                for seat in 0..compactors {
-                    let is_own = |block: &&BlockMeta| block.ulid.random() % compactors as u128 == seat as u128;
+                for position in 0..compactors {
+                    let is_own = |block: &&BlockMeta| block.ulid.random() % compactors as u128 == position as u128;
                     let own: Vec<&BlockMeta> = blocks.iter().copied().filter(is_own).collect();
-                    tasks.extend(self.splits(&own, limits).into_iter().map(|group| task(group, split_bits, seat)));
+                    tasks.extend(self.splits(&own, limits).into_iter().map(|group| task(group, split_bits, position)));
                 }
             } else if !shard.ancestors().any(|larger| self.shards.contains_key(&larger)) {
                 if limits.may_cut && self.is_complete && cuts::bytes_of(blocks) > limits.bytes_max {

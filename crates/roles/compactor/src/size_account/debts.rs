@@ -8,7 +8,7 @@ const ADVANCE_SHARE: u64 = 10;
 
 /// Why blocks are displaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cause {
+pub(crate) enum EvictionCause {
     /// The size in force is reached.
     Size,
     /// The disk is full, although that size is not reached.
@@ -17,7 +17,7 @@ pub(crate) enum Cause {
 
 /// How full a server is.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Pressure {
+pub(crate) struct StoragePressure {
     /// What the server stores for good.
     pub(crate) lasting_bytes: u64,
     /// The part of it that is beyond the history which the size in force allows.
@@ -29,9 +29,9 @@ pub(crate) struct Pressure {
 
 /// The room that old profiles must make now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Demand {
+pub(crate) struct EvictionTarget {
     pub(crate) bytes: u64,
-    pub(crate) cause: Cause,
+    pub(crate) cause: EvictionCause,
 }
 
 /// The room that new profiles have taken, and old ones have not made yet. A debt is negative if more was displaced than was owed.
@@ -58,23 +58,23 @@ impl Debts {
     }
 
     /// Cancels the debts of profiles that have found free room, and returns what is due.
-    pub(crate) fn settle(&mut self, pressure: Pressure) -> Demand {
-        let Pressure { excess_bytes, shortage, .. } = pressure;
+    pub(crate) fn settle(&mut self, pressure: StoragePressure) -> EvictionTarget {
+        let StoragePressure { excess_bytes, shortage, .. } = pressure;
         self.size_bytes = if excess_bytes == 0 { 0 } else { self.size_bytes.min(excess_bytes.cast_signed()) };
         // Only new profiles repay a negative debt to the disk. Another program could otherwise take the same advance again and again.
         self.disk_bytes = self.disk_bytes.min(shortage.map_or(0, DiskShortage::missing_bytes).cast_signed());
         match shortage {
-            Some(shortage) if self.unpaid_bytes() == 0 => Demand {
+            Some(shortage) if self.unpaid_bytes() == 0 => EvictionTarget {
                 bytes: self.allow_for_disk(shortage, pressure).min(shortage.missing_bytes()),
-                cause: Cause::Disk,
+                cause: EvictionCause::Disk,
             },
-            _ => Demand { bytes: self.unpaid_bytes(), cause: Cause::Size },
+            _ => EvictionTarget { bytes: self.unpaid_bytes(), cause: EvictionCause::Size },
         }
     }
 
     /// Returns how much may be displaced to end the shortage. A push needs room in the log before it is in a block, so it gets an advance.
     /// That is never more than was pushed, because the shortage may be the result of a mistyped reserve.
-    fn allow_for_disk(self, shortage: DiskShortage, pressure: Pressure) -> u64 {
+    fn allow_for_disk(self, shortage: DiskShortage, pressure: StoragePressure) -> u64 {
         let advance_bytes =
             (pressure.lasting_bytes / ADVANCE_SHARE).min(shortage.enough_bytes()).min(pressure.waiting_bytes);
         let with_advance = at_least_zero(self.disk_bytes.saturating_add_unsigned(advance_bytes));
@@ -83,12 +83,12 @@ impl Debts {
     }
 
     /// Records that displaced blocks have freed `bytes`.
-    pub(crate) fn pay(&mut self, bytes: u64, cause: Cause) {
+    pub(crate) fn pay(&mut self, bytes: u64, cause: EvictionCause) {
         self.size_bytes = self.size_bytes.saturating_sub_unsigned(bytes);
         let disk_bytes = match cause {
-            Cause::Disk => bytes,
+            EvictionCause::Disk => bytes,
             // What a smaller size frees is not an advance, so later profiles do not have to repay it.
-            Cause::Size => bytes.min(at_least_zero(self.disk_bytes)),
+            EvictionCause::Size => bytes.min(at_least_zero(self.disk_bytes)),
         };
         self.disk_bytes = self.disk_bytes.saturating_sub_unsigned(disk_bytes);
     }
@@ -107,20 +107,20 @@ mod tests {
     const RESERVE_BYTES: u64 = 50;
     const BLOCK_BYTES: u64 = 10;
 
-    fn on_disk(lasting_bytes: u64, available_bytes: u64) -> Pressure {
+    fn on_disk(lasting_bytes: u64, available_bytes: u64) -> StoragePressure {
         let shortage = DiskShortage { available_bytes, reserve_bytes: RESERVE_BYTES };
         let shortage = (shortage.missing_bytes() > 0).then_some(shortage);
-        Pressure { lasting_bytes, excess_bytes: 0, shortage, waiting_bytes: u64::MAX }
+        StoragePressure { lasting_bytes, excess_bytes: 0, shortage, waiting_bytes: u64::MAX }
     }
 
     #[test]
     fn only_new_profiles_or_a_smaller_size_displace() {
-        let over = |excess_bytes| Pressure { lasting_bytes: 1000, excess_bytes, ..Pressure::default() };
+        let over = |excess_bytes| StoragePressure { lasting_bytes: 1000, excess_bytes, ..StoragePressure::default() };
         let mut debts = Debts::default();
         assert_eq!(debts.settle(over(50)).bytes, 0, "an upload");
         debts.add_new_profiles(4);
         assert_eq!(debts.settle(over(54)).bytes, 4);
-        debts.pay(10, Cause::Size);
+        debts.pay(10, EvictionCause::Size);
         debts.add_new_profiles(5);
         assert_eq!(debts.settle(over(49)).bytes, 0, "the last block has made more room than was owed");
 
@@ -129,24 +129,24 @@ mod tests {
         assert_eq!(debts.settle(over(50)).bytes, 0);
         debts.add_whole_excess();
         debts.add_new_profiles(1);
-        assert_eq!(debts.settle(over(700)), Demand { bytes: 700, cause: Cause::Size });
-        debts.pay(700, Cause::Size);
+        assert_eq!(debts.settle(over(700)), EvictionTarget { bytes: 700, cause: EvictionCause::Size });
+        debts.pay(700, EvictionCause::Size);
         assert_eq!(debts.settle(on_disk(5000, 20)).bytes, 80, "the advance is still there");
     }
 
     #[test]
     fn an_advance_is_given_only_if_a_push_waits_and_then_gets_in() {
         let due = |pressure| Debts::default().settle(pressure);
-        assert_eq!(due(on_disk(5000, 20)), Demand { bytes: 80, cause: Cause::Disk });
+        assert_eq!(due(on_disk(5000, 20)), EvictionTarget { bytes: 80, cause: EvictionCause::Disk });
         assert_eq!(due(on_disk(400, 20)).bytes, 40, "a tenth of the history");
         assert_eq!(due(on_disk(200, 20)).bytes, 0, "a tenth would not be enough");
-        assert_eq!(due(Pressure { waiting_bytes: 0, ..on_disk(5000, 20) }).bytes, 0);
+        assert_eq!(due(StoragePressure { waiting_bytes: 0, ..on_disk(5000, 20) }).bytes, 0);
     }
 
     #[test]
     fn an_advance_is_no_larger_than_what_was_pushed() {
         let due = |waiting_bytes, available_bytes| {
-            Debts::default().settle(Pressure { waiting_bytes, ..on_disk(5000, available_bytes) }).bytes
+            Debts::default().settle(StoragePressure { waiting_bytes, ..on_disk(5000, available_bytes) }).bytes
         };
         assert_eq!(due(3, 70), 3);
         assert_eq!(due(3, 20), 0, "pushes would still be refused");

@@ -12,13 +12,13 @@ use flamelake_model::TenantId;
 use flamelake_object_storage::DiskShortage;
 use tracing::{info, warn};
 
-use super::census::Census;
 use super::choice::Candidate;
+use super::inventory::StorageInventory;
 use crate::Compactor;
 use crate::compact::MergeOutcome;
 use crate::error::MergeError;
 use crate::removals::describe_blocks_to_remove;
-use crate::size_account::Cause;
+use crate::size_account::EvictionCause;
 
 /// The result of an attempt to replace a block with hourly sums.
 #[derive(Clone, Copy, Debug)]
@@ -35,9 +35,9 @@ impl Compactor {
     /// Evicts the blocks, and adds the space that this frees to `freed_bytes`. That count is also right after an error.
     pub(super) async fn evict_blocks(
         &self,
-        census: &Census,
+        inventory: &StorageInventory,
         chosen: &[Candidate],
-        cause: Cause,
+        cause: EvictionCause,
         freed_bytes: &mut u64,
     ) -> Result<(), CatalogError> {
         let mut missing_bytes = self.deps.bucket.measure_disk_shortage().map_or(0, DiskShortage::missing_bytes);
@@ -67,12 +67,12 @@ impl Compactor {
             warn!(%tenant, why, "compactor.retention-size is reached, but the oldest profiles stay until they can become hourly sums, or until the disk is nearly full");
         }
         for (tenant, blocks) in doomed {
-            *freed_bytes += self.destroy_blocks(tenant, &census.states[tenant], &blocks, cause).await?;
+            *freed_bytes += self.destroy_blocks(tenant, &inventory.states[tenant], &blocks, cause).await?;
         }
         Ok(())
     }
 
-    async fn try_to_sum(&self, candidate: &Candidate, cause: Cause) -> Result<Summing, MergeError> {
+    async fn try_to_sum(&self, candidate: &Candidate, cause: EvictionCause) -> Result<Summing, MergeError> {
         let Candidate { tenant, block, .. } = candidate;
         let keeps_sums = self.deps.limits.for_tenant(tenant).profile_age_for_hourly_sums().is_some();
         if !keeps_sums || candidate.is_hourly {
@@ -114,7 +114,7 @@ impl Compactor {
         tenant: &TenantId,
         state: &CatalogState,
         oldest: &[&Candidate],
-        cause: Cause,
+        cause: EvictionCause,
     ) -> Result<u64, CatalogError> {
         let blocks = Vec::from_iter(oldest.iter().map(|candidate| candidate.block));
         let leaving = describe_blocks_to_remove(blocks.iter().map(|block| &*state.blocks[block]));
@@ -132,16 +132,16 @@ impl Compactor {
     }
 
     /// Logs and counts one displaced block. The block's age is the history that its tenant has left.
-    fn report_eviction(&self, candidate: &Candidate, cause: Cause, fate: &str) {
+    fn report_eviction(&self, candidate: &Candidate, cause: EvictionCause, fate: &str) {
         let Candidate { tenant, block, bytes, newest_ns, .. } = candidate;
         let age_seconds = self.deps.clock.unix_nanos().saturating_sub(*newest_ns).max(0) / 1_000_000_000;
         let history = format_duration(Duration::from_secs(age_seconds.unsigned_abs()));
         self.metrics.blocks_evicted_total.inc();
         match cause {
-            Cause::Size => {
+            EvictionCause::Size => {
                 info!(%tenant, %block, bytes, %history, "compactor.retention-size is reached: the oldest block was {fate}");
             }
-            Cause::Disk => {
+            EvictionCause::Disk => {
                 self.metrics.blocks_evicted_for_disk_total.inc();
                 warn!(%tenant, %block, bytes, %history, "the disk is nearly full, although the server stores less than the compactor.retention-size in force: the oldest block was {fate}. Check what else fills the disk");
             }

@@ -1,7 +1,7 @@
 //! Finds room for merges and rewrites, which store a result beside its sources for a moment.
 
 use flamelake_catalog::{CatalogError, CatalogState};
-use flamelake_object_storage::{RoomClaim, RoomPurpose, StorageError};
+use flamelake_object_storage::{SpacePurpose, SpaceReservation, StorageError};
 use tracing::debug;
 
 use crate::Compactor;
@@ -10,8 +10,8 @@ use crate::plan::MergeTask;
 impl Compactor {
     /// Claims room for a copy of `bytes`. If that fails, it first deletes the files of replaced blocks. Returns `None` if that is not
     /// enough.
-    pub(crate) async fn claim_room(&self, bytes: u64) -> Result<Option<RoomClaim>, CatalogError> {
-        let try_claim = async || match self.deps.bucket.claim_room(bytes, RoomPurpose::Replacement).await {
+    pub(crate) async fn reserve_space(&self, bytes: u64) -> Result<Option<SpaceReservation>, CatalogError> {
+        let try_claim = async || match self.deps.bucket.reserve_space(bytes, SpacePurpose::Replacement).await {
             Err(StorageError::NoRoom { .. }) => Ok(None),
             claimed => claimed.map(Some),
         };
@@ -23,14 +23,14 @@ impl Compactor {
     }
 
     /// Claims room for the result of a merge. Hourly sums need none, because they only free space.
-    pub(crate) async fn claim_room_for_merge(
+    pub(crate) async fn reserve_space_for_merge(
         &self,
         state: &CatalogState,
         task: &MergeTask,
-    ) -> Result<Option<RoomClaim>, CatalogError> {
+    ) -> Result<Option<SpaceReservation>, CatalogError> {
         let sources = task.job.blocks.iter().filter_map(|block| state.blocks.get(block));
         let bytes = if task.hourly_labels.is_some() { 0 } else { sources.map(|meta| meta.bytes).sum() };
-        self.claim_room(bytes).await
+        self.reserve_space(bytes).await
     }
 
     /// Deletes the files of the blocks that the catalogs have removed. This frees space, and loses no history.

@@ -8,8 +8,8 @@ use flamelake_config::{ByteSize, format_duration};
 use flamelake_object_storage::SizeLimit;
 use tracing::{info, warn};
 
-use super::census::Census;
 use super::choice::count_needed;
+use super::inventory::StorageInventory;
 use crate::Compactor;
 use crate::size_account::SizeAccount;
 
@@ -23,7 +23,7 @@ pub(crate) struct HeldBlocks {
 impl Compactor {
     /// Runs the grace period of a smaller size. Call it in each round of cleanup. It lists all files, because a restore writes from another
     /// process.
-    pub(crate) async fn review_size_in_force(&self) -> HeldBlocks {
+    pub(crate) async fn review_effective_size(&self) -> HeldBlocks {
         let Some(account) = &self.size_account else { return HeldBlocks::default() };
         let mut account = account.lock().await;
         account.count_wait(self.deps.clock.monotonic());
@@ -35,11 +35,11 @@ impl Compactor {
 
     async fn hold_or_apply(&self, account: &mut SizeAccount) -> Result<HeldBlocks, CatalogError> {
         self.make_room(account).await?;
-        let census = self.take_census(&mut account.failures).await?;
+        let inventory = self.take_inventory(&mut account.failures).await?;
         // Pushes cannot exceed the size, apart from those for which room is about to be made. So something else has, such as a restore.
         let new_bytes = self.deps.catalog.flushed_bytes() - account.flushed_bytes + account.debts.unpaid_bytes();
-        if census.lasting_bytes.saturating_sub(new_bytes) > account.size.limit().bytes_max {
-            account.size.raise_for_a_while(SizeLimit::reached_by(census.lasting_bytes));
+        if inventory.lasting_bytes.saturating_sub(new_bytes) > account.size.limit().bytes_max {
+            account.size.raise_for_a_while(SizeLimit::reached_by(inventory.lasting_bytes));
         }
 
         let grace = self.config.retention_grace;
@@ -51,25 +51,25 @@ impl Compactor {
             self.make_room(account).await?;
         }
         let Some(waited) = account.size.waited() else { return Ok(HeldBlocks::default()) };
-        Ok(warn_of_excess(&census, account.size.configured(), grace.saturating_sub(waited)))
+        Ok(warn_of_excess(&inventory, account.size.configured(), grace.saturating_sub(waited)))
     }
 }
 
 /// Logs a warning for each tenant that will lose blocks to the `configured` size. It repeats in every round, and shows how much time is left.
-fn warn_of_excess(census: &Census, configured: SizeLimit, left: Duration) -> HeldBlocks {
+fn warn_of_excess(inventory: &StorageInventory, configured: SizeLimit, left: Duration) -> HeldBlocks {
     let left = format_duration(Duration::from_secs(left.as_secs()));
-    if census.lasting_bytes <= configured.bytes_max {
+    if inventory.lasting_bytes <= configured.bytes_max {
         info!(applies_in = %left, "compactor.retention-size is new or smaller than before, so it waits for compactor.retention-grace");
         return HeldBlocks::default();
     }
-    let line = census.line_up_blocks(configured);
+    let line = inventory.line_up_blocks(configured);
     let mut bytes_by_tenant = BTreeMap::<_, u64>::new();
-    for candidate in &line[..count_needed(&line, census.lasting_bytes - configured.history_bytes())] {
+    for candidate in &line[..count_needed(&line, inventory.lasting_bytes - configured.history_bytes())] {
         *bytes_by_tenant.entry(&candidate.tenant).or_default() += candidate.bytes;
     }
     for (tenant, bytes) in &bytes_by_tenant {
         warn!(
-            %tenant, bytes, stored = ByteSize(census.lasting_bytes).to_rounded_text(), destroyed_in = %left,
+            %tenant, bytes, stored = ByteSize(inventory.lasting_bytes).to_rounded_text(), destroyed_in = %left,
             "more is stored than compactor.retention-size allows: if that is a mistake, raise the size before the oldest profiles are destroyed. To apply the size now, start once with compactor.retention-grace=0s"
         );
     }

@@ -16,8 +16,8 @@ async fn marks_stay_while_their_ingester_is_a_member_or_has_a_log() {
     let world = World::new(1 << 30);
     let catalog =
         CatalogStore::new(world.bucket.clone(), SystemClock::shared(), CatalogConfig::default(), &Registry::new());
-    let marks = ["one/1", "gone/1", "forgotten/1"].map(|log| catalog.generate_unflushed_rows_marker(log));
-    catalog.commit(&world.tenant, Commit::from_marker_changes(&marks, &[])).await.unwrap();
+    let marks = ["one/1", "gone/1", "forgotten/1"].map(|log| catalog.generate_mark(log));
+    catalog.commit(&world.tenant, Commit::from_mark_changes(&marks, &[])).await.unwrap();
     world.bucket.put("log/forgotten/1/2", "rows".into()).await.unwrap();
     world.compactor.clean_up_all_tenants().await;
     assert_eq!(

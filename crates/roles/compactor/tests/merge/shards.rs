@@ -128,7 +128,7 @@ impl TenantOwnership for OneOfThree {
         self.0 == 0
     }
 
-    fn seat(&self) -> Option<CompactorIndexAndCount> {
+    fn position(&self) -> Option<CompactorIndexAndCount> {
         Some(CompactorIndexAndCount { index: self.0, count: 3 })
     }
 }

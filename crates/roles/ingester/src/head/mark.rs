@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use flamelake_catalog::UnflushedRowsMarker;
+use flamelake_catalog::IngesterMark;
 use parking_lot::Mutex;
 
 /// Tracks the entries in one tenant's catalog that direct queries to this ingester (its marks).
@@ -21,7 +21,7 @@ pub(crate) struct TenantMark {
 pub(crate) struct MarkState {
     /// The catalog entry (mark) that currently directs the tenant's queries to this ingester. Pushes to the write-ahead log that it names
     /// need no new mark. `None` if there is no such mark, or if this process has begun to remove it.
-    pub(crate) current: Option<UnflushedRowsMarker>,
+    pub(crate) current: Option<IngesterMark>,
     /// The number of pushes in progress.
     pub(crate) pushes: usize,
     pub(crate) pushed_at: Option<Duration>,
@@ -29,7 +29,7 @@ pub(crate) struct MarkState {
     /// catalog has no marks that this process may remove.
     pub(crate) review_at: Option<Duration>,
     /// The catalog entries (marks) that direct the tenant's queries to other ingesters, as last read.
-    pub(crate) other_marks: BTreeSet<UnflushedRowsMarker>,
+    pub(crate) other_marks: BTreeSet<IngesterMark>,
     /// When this process last found that the tenant's pushes had moved to or from another ingester.
     pub(crate) moved_at: Option<Duration>,
 }

@@ -161,7 +161,7 @@ async fn marks_of_a_dead_process_are_closed_by_its_successor_or_its_heir() {
     for has_successor in [true, false] {
         let cluster = Cluster::new();
         let dead = cluster.start("one", true).await;
-        let heir = cluster.start("two", true).await;
+        let successor = cluster.start("two", true).await;
         push(&dead, 1).await.unwrap();
         dead.stop().await;
         assert_eq!(cluster.marks().await, ["one"]);
@@ -171,7 +171,7 @@ async fn marks_of_a_dead_process_are_closed_by_its_successor_or_its_heir() {
             assert_eq!(cluster.marks().await, ["one"]);
             cluster.pass_minutes(30).await;
         } else {
-            heir.recover_dead_ingester("one").await.unwrap();
+            successor.recover_dead_ingester("one").await.unwrap();
         }
         assert_eq!((cluster.marks().await.len(), cluster.state().await.blocks.len()), (0, 1), "{has_successor}");
     }

@@ -133,7 +133,7 @@ async fn answers_for_the_living_and_the_dead() {
         assert_eq!(stand_in.query_for_peer("one", stand_in.plan().await).await.unwrap(), "c d");
     }
     drop(one);
-    // A third ingester recovers the log while the second still has its rows in a side head.
+    // A third ingester recovers the log while the second still has its rows in a stand-in head.
     three.ingester.recover_dead_ingester("one").await.unwrap();
     assert_eq!(two.query_for_peer("one", two.plan().await).await.unwrap(), "");
     assert_eq!(two.catalog.load(&tenant()).await.unwrap().blocks.len(), 2);
@@ -246,9 +246,9 @@ async fn a_lost_commit_neither_hides_rows_nor_looks_like_a_damaged_log() {
 #[tokio::test]
 async fn a_former_member_counts_as_lost_only_if_it_left_profiles_behind() {
     let bucket = Bucket::in_memory();
-    let heir = Process::in_bucket("heir", &bucket).await;
+    let successor = Process::in_bucket("heir", &bucket).await;
     let count_lost = || {
-        let families = heir.registry.gather();
+        let families = successor.registry.gather();
         let family = families.iter().find(|family| family.name() == "flamelake_ingester_peers_recovered_total");
         family.unwrap().get_metric()[0].get_counter().get_value()
     };
@@ -256,14 +256,14 @@ async fn a_former_member_counts_as_lost_only_if_it_left_profiles_behind() {
     let clean = Process::in_bucket("clean", &bucket).await;
     clean.push("a").await;
     clean.ingester.flush_and_delete_write_ahead_logs().await.unwrap();
-    assert_eq!(heir.ingester.recover_orphaned_logs("clean").await.unwrap(), 0);
+    assert_eq!(successor.ingester.recover_orphaned_logs("clean").await.unwrap(), 0);
     assert_eq!(count_lost(), 0.0);
 
     let dead = Process::in_bucket("dead", &bucket).await;
     dead.push("b").await;
     drop(dead);
     for profiles in [1, 0] {
-        assert_eq!(heir.ingester.recover_orphaned_logs("dead").await.unwrap(), profiles);
+        assert_eq!(successor.ingester.recover_orphaned_logs("dead").await.unwrap(), profiles);
         assert_eq!(count_lost(), 1.0, "the same death is counted once");
     }
 }

@@ -19,7 +19,7 @@ use crate::format_timestamp;
 use crate::history::History;
 use crate::index::{BY_CHECKSUM, Index, IndexEntry};
 use crate::layout::ADMIN;
-use crate::lease::{Activity, Lease};
+use crate::lease::{Lease, LeaseKind};
 use crate::manifest::{DIRECTORY, Manifest};
 use crate::objects::is_missing_or_damaged;
 use crate::progress::count;
@@ -69,9 +69,9 @@ impl BackupRequest<'_> {
             outcomes.has_shared_fault = true;
             return Ok(());
         }
-        let removing = Lease::announce(self.backup, Activity::Removing).await?;
+        let removing = Lease::announce(self.backup, LeaseKind::Removing).await?;
         let work = async {
-            if removing.is_held_by_another(Activity::Reading).await? {
+            if removing.is_held_by_another(LeaseKind::Reading).await? {
                 let note =
                     "a restore is reading this backup, or was just killed: a later run removes the old snapshots";
                 self.report.note(note.to_owned());

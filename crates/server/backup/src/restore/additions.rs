@@ -18,14 +18,14 @@ use flamelake_catalog::delete_objects::{
     DELETE_REQUEST_FILE_NAME, DELETION_APPLIED_FILE_NAME, LogPositionsAtDeleteStart,
 };
 use flamelake_catalog::{BACKUP_RESTORE_LOG_NAME_PREFIX, CatalogCommitOutcome, Commit};
-use flamelake_object_storage::{RoomPurpose, StorageError};
+use flamelake_object_storage::{SpacePurpose, StorageError};
 use futures::stream::{self, StreamExt as _};
 
-use super::census::{Census, is_near};
 use super::comparison::Comparison;
 use super::deletes::{delete_key, parse_delete_key};
-use super::divided_pushes::Guests;
+use super::divided_pushes::DividedPushes;
 use super::plan::Scope;
+use super::reconciler::{Reconciler, is_near};
 use super::snapshot::LocatedBlock;
 use super::transfer::Transfer;
 use super::{OBJECTS_AT_ONCE, RestoreRequest};
@@ -64,21 +64,21 @@ impl Transfer<'_> {
     pub(super) async fn add_missing(&self) -> anyhow::Result<()> {
         self.check_undone_deletes_have_ended().await?;
         self.adopt_interrupted_commit().await?;
-        let census = Census::new(self, BTreeSet::new()).await?;
+        let reconciler = Reconciler::new(self, BTreeSet::new()).await?;
         // Queries would count a profile twice if it were added beside a damaged block that still lists it.
-        let wanted = census.list_blocks();
+        let wanted = reconciler.list_blocks();
         let may_share_profiles = |stored: &BlockMeta| wanted.iter().any(|block| is_near(&block.meta, stored));
-        Box::pin(self.repair_blocks(&census, &may_share_profiles)).await?;
-        self.check_room_for_missing(&census).await?;
+        Box::pin(self.repair_blocks(&reconciler, &may_share_profiles)).await?;
+        self.check_room_for_missing(&reconciler).await?;
         // Restore settings, rules and findings (analysis results, such as regressions) before the blocks. As soon as the tenant has
         // profiles, running servers start to write new findings. The restore does not write to a folder that has new objects, so it could
         // then no longer restore the old findings.
         if self.plan.scope == Scope::All {
             self.add_documents().await?;
         }
-        self.commit_missing_rows(&census).await?;
+        self.commit_missing_rows(&reconciler).await?;
         self.check_no_new_delete().await?;
-        Box::pin(self.join_divided_pushes(&census)).await?;
+        Box::pin(self.join_divided_pushes(&reconciler)).await?;
 
         // Store the delete requests that the restore has already applied by leaving out their rows. The compactor then also deletes the
         // analysis results (findings, such as regressions) that came from those rows. Each request is stored with a cutoff that covers no
@@ -146,7 +146,7 @@ impl Transfer<'_> {
         format!("{BACKUP_RESTORE_LOG_NAME_PREFIX}d/{}", Ulid(deletes.iter().fold(0, |digest, id| digest ^ id.0)))
     }
 
-    async fn commit_missing_rows(&self, census: &Census<'_>) -> anyhow::Result<()> {
+    async fn commit_missing_rows(&self, reconciler: &Reconciler<'_>) -> anyhow::Result<()> {
         let storage = self.run.request.storage;
         let tenant = &self.target.tenant;
         let log = self.name_log();
@@ -155,9 +155,9 @@ impl Transfer<'_> {
         let unfinished = RefCell::default();
         let failure = RefCell::new(None);
         let upload = async |block: &LocatedBlock| {
-            (block.meta.ulid, Box::pin(self.upload_missing_rows(block, census, &own_flushes, &unfinished)).await)
+            (block.meta.ulid, Box::pin(self.upload_missing_rows(block, reconciler, &own_flushes, &unfinished)).await)
         };
-        let mut blocks = census.list_blocks();
+        let mut blocks = reconciler.list_blocks();
         blocks.retain(|block| !self.displaced_blocks.borrow().contains(&block.meta.ulid));
         // After a failure, the running uploads still end, so that their files can be deleted.
         let blocks = blocks.into_iter().take_while(|_| failure.borrow().is_none());
@@ -188,10 +188,10 @@ impl Transfer<'_> {
     pub(super) async fn extract_missing_rows(
         &self,
         block: &LocatedBlock,
-        census: &Census<'_>,
+        reconciler: &Reconciler<'_>,
         own_flushes: Option<&WriteAheadLogRange>,
     ) -> anyhow::Result<Vec<MissingRows>> {
-        let Comparison { mut missing, are_all_missing, .. } = census.compare(block, own_flushes).await?;
+        let Comparison { mut missing, are_all_missing, .. } = reconciler.compare(block, own_flushes).await?;
         if missing.is_empty() {
             return Ok(Vec::new());
         }
@@ -199,7 +199,7 @@ impl Transfer<'_> {
             return Ok(vec![MissingRows { block: block.clone(), host: None }]);
         }
         let mut parts = Vec::new();
-        for Guests { host, profiles } in census.find_hosts(block, Some(&missing)).await? {
+        for DividedPushes { host, profiles } in reconciler.find_hosts(block, Some(&missing)).await? {
             for (series, ids) in &profiles {
                 let ids = HashSet::<_>::from_iter(ids);
                 missing.entry(series.clone()).or_default().retain(|id| !ids.contains(id));
@@ -216,20 +216,20 @@ impl Transfer<'_> {
     async fn upload_missing_rows(
         &self,
         block: &LocatedBlock,
-        census: &Census<'_>,
+        reconciler: &Reconciler<'_>,
         own_flushes: &WriteAheadLogRange,
         unfinished: &RefCell<BTreeSet<Ulid>>,
     ) -> anyhow::Result<Vec<Upload>> {
         let RestoreRequest { storage, report, .. } = self.run.request;
         let target = &self.target.tenant;
         let mut uploads = Vec::new();
-        for source in self.extract_missing_rows(block, census, Some(own_flushes)).await? {
+        for source in self.extract_missing_rows(block, reconciler, Some(own_flushes)).await? {
             count(&report.progress.bytes_planned, source.block.meta.bytes);
             let id = storage.catalog.generate_block_id(&*storage.catalog.load(target).await?);
             let address = BlockAddress { bucket: &storage.bucket, tenant: target, id };
             unfinished.borrow_mut().insert(id);
             let built = source.block.open().await?;
-            built.upload_tables(address, RoomPurpose::Addition, *report).await?;
+            built.upload_tables(address, SpacePurpose::Addition, *report).await?;
             // Only blocks of the same shard can be merged.
             let stored = built.to_shard_of(address, source.host.as_deref().unwrap_or(&built.meta))?;
             // Convert the error to plain text, so that it is not treated as damage in the backup: a failed write can succeed in the next run.

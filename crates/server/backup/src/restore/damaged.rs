@@ -11,12 +11,12 @@ use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::reader::SalvageLevel;
 use flamelake_block::writer::block_folder;
 use flamelake_catalog::{CatalogCommitOutcome, RemovalReason, Shard, estimate_disk_bytes};
-use flamelake_object_storage::RoomPurpose;
+use flamelake_object_storage::SpacePurpose;
 
 use super::RestoreRequest;
-use super::census::{Census, Window, group_services, is_near, period_of, read_rows};
 use super::kept_files::kept_block_folder;
 use super::plan::Scope;
+use super::reconciler::{Reconciler, Window, group_services, is_near, period_of, read_rows};
 use super::repair::RepairCounts;
 use super::salvage::{ProfileGroup, Salvage};
 use super::snapshot::LocatedBlock;
@@ -45,21 +45,21 @@ impl Transfer<'_> {
     /// Verifies the chosen blocks of the target, and repairs the damaged ones.
     pub(super) async fn repair_blocks(
         &self,
-        census: &Census<'_>,
+        reconciler: &Reconciler<'_>,
         is_chosen: &dyn Fn(&BlockMeta) -> bool,
     ) -> anyhow::Result<RepairCounts> {
         let mut counts = RepairCounts::default();
-        for block in census.find_damaged_blocks(is_chosen).await? {
+        for block in reconciler.find_damaged_blocks(is_chosen).await? {
             let id = block.meta.ulid;
             if self.repair_in_place(&block).await? {
-                census.note_repaired(id);
+                reconciler.note_repaired(id);
             } else {
                 // An undo reads an old snapshot, and wants only some of its profiles.
                 ensure!(
                     self.plan.scope == Scope::All,
                     "cannot undo the delete, because block {id} is damaged in the storage: run `flamelake admin blocks repair` first"
                 );
-                let replaced = Box::pin(self.replace_block(&block, census)).await;
+                let replaced = Box::pin(self.replace_block(&block, reconciler)).await;
                 counts.lost += replaced.with_context(|| format!("cannot repair block {id}"))?;
             }
             counts.blocks += 1;
@@ -85,16 +85,16 @@ impl Transfer<'_> {
     }
 
     /// Replaces a damaged block with one that has the best remaining copy of each profile. Returns the number of lost profiles.
-    async fn replace_block(&self, damaged: &LocatedBlock, census: &Census<'_>) -> anyhow::Result<u64> {
+    async fn replace_block(&self, damaged: &LocatedBlock, reconciler: &Reconciler<'_>) -> anyhow::Result<u64> {
         let storage = self.run.request.storage;
         let LocatedBlock { tenant, meta, .. } = damaged;
         let mut salvage = Salvage::begin(storage, tenant, Arc::clone(meta), &block_folder(tenant, meta.ulid)).await?;
-        census.remove_stored(meta, &mut salvage.wanted).await?;
+        reconciler.remove_stored(meta, &mut salvage.wanted).await?;
 
         let summed_again = Box::pin(self.sum_source_again(&mut salvage)).await?;
         let intact = salvage.keep_readable(SalvageLevel::Complete).await?;
         let from_sources = summed_again + Box::pin(self.take_from_sources(&mut salvage)).await?;
-        let from_backup = Box::pin(self.take_from_backup(&mut salvage, census)).await?;
+        let from_backup = Box::pin(self.take_from_backup(&mut salvage, reconciler)).await?;
         let incomplete = salvage.keep_readable(SalvageLevel::FlameGraph).await?;
         let lost = salvage.list_lost();
         let keeps_files = incomplete > 0 || !lost.is_empty() || !salvage.unlisted.is_empty();
@@ -159,8 +159,8 @@ impl Transfer<'_> {
             let plan = Box::pin(self.run.plan_without_backup(tenant, Some(&meta), vec![source.clone()])).await?;
             let transfer = Transfer::new(self.run, self.directory, &plan, self.settings.clone(), self.faults);
             transfer.verified_blocks.swap(&self.verified_blocks);
-            let census = Census::new(&transfer, BTreeSet::from([salvage.damaged.ulid])).await?;
-            let profiles = Box::pin(transfer.take_from_block(&source, salvage, &census)).await;
+            let reconciler = Reconciler::new(&transfer, BTreeSet::from([salvage.damaged.ulid])).await?;
+            let profiles = Box::pin(transfer.take_from_block(&source, salvage, &reconciler)).await;
             transfer.verified_blocks.swap(&self.verified_blocks);
             match profiles {
                 // The cleanup may delete a source at any time.
@@ -172,14 +172,14 @@ impl Transfer<'_> {
     }
 
     /// Adds the snapshot's copies of the profiles that are still wanted. Returns their number.
-    async fn take_from_backup(&self, salvage: &mut Salvage, census: &Census<'_>) -> anyhow::Result<u64> {
+    async fn take_from_backup(&self, salvage: &mut Salvage, reconciler: &Reconciler<'_>) -> anyhow::Result<u64> {
         let damaged = Arc::clone(&salvage.damaged);
         // A block holds either single profiles or hourly sums, never both.
         let is_source =
             |block: &&LocatedBlock| block.meta.is_hourly == damaged.is_hourly && is_near(&block.meta, &damaged);
         let mut taken = 0;
         for source in self.plan.snapshot.blocks.iter().filter(is_source) {
-            match Box::pin(self.take_from_block(source, salvage, census)).await {
+            match Box::pin(self.take_from_block(source, salvage, reconciler)).await {
                 Err(error) if is_missing_or_damaged(&error) => self.faults.add_block(source.meta.ulid, &error),
                 profiles => taken += profiles?,
             }
@@ -191,10 +191,10 @@ impl Transfer<'_> {
         &self,
         source: &LocatedBlock,
         salvage: &mut Salvage,
-        census: &Census<'_>,
+        reconciler: &Reconciler<'_>,
     ) -> anyhow::Result<u64> {
         if !salvage.unlisted.is_empty() {
-            Box::pin(identify_unlisted(source, salvage, census)).await?;
+            Box::pin(identify_unlisted(source, salvage, reconciler)).await?;
         }
         let services = salvage.wanted.list_services();
         if services.is_empty() {
@@ -278,7 +278,7 @@ impl Transfer<'_> {
         }
         let Some(replacement) = replacement else { return Ok(None) };
         let built = replacement.open().await?;
-        built.upload_tables(address, RoomPurpose::Replacement, *report).await?;
+        built.upload_tables(address, SpacePurpose::Replacement, *report).await?;
         let stored = built.to_rewrite_of(address, damaged)?;
         stored.verify().await.map_err(|error| anyhow!("cannot verify the new block: {error:#}"))?;
         Ok(Some(stored))
@@ -315,8 +315,12 @@ impl Transfer<'_> {
 
 /// Finds the profiles of `source` that the damaged block probably had among those whose ids cannot be read, and makes them wanted. They
 /// have the right service and time, no other block of the target has them, and no delete has removed them.
-async fn identify_unlisted(source: &LocatedBlock, salvage: &mut Salvage, census: &Census<'_>) -> anyhow::Result<()> {
-    let missing = census.compare(source, None).await?.missing;
+async fn identify_unlisted(
+    source: &LocatedBlock,
+    salvage: &mut Salvage,
+    reconciler: &Reconciler<'_>,
+) -> anyhow::Result<()> {
+    let missing = reconciler.compare(source, None).await?.missing;
     for mut services in group_services(&source.open().await?.meta) {
         services.retain(|service| salvage.damaged.shard.contains(Shard::for_service(service)));
         let window = Window { services: &services, period: period_of(&salvage.damaged) };

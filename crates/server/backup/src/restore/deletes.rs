@@ -15,7 +15,7 @@ use flamelake_catalog::delete_objects::{
 use flamelake_model::TenantId;
 use serde::de::DeserializeOwned;
 
-use super::permission::{Kinship, Life};
+use super::permission::{Life, Lineage};
 use super::snapshot::TenantSnapshot;
 use super::{RestoreRequest, Run};
 use crate::history::PartVersion;
@@ -210,10 +210,10 @@ impl Run<'_> {
                 read => read?,
             };
             let source = DeleteSource::new(backup, tenant, documents);
-            match snapshot.life().find_kinship(Life { tenant, settings: &other.part.settings, catalog: &catalog }) {
-                Kinship::Same | Kinship::PossibleHeir => sources.push(source),
-                Kinship::Heir { earlier_deletes } => sources.push(source.without(&earlier_deletes)),
-                Kinship::Unrelated => {}
+            match snapshot.life().find_lineage(Life { tenant, settings: &other.part.settings, catalog: &catalog }) {
+                Lineage::Same | Lineage::PossiblyRestoredFrom => sources.push(source),
+                Lineage::RestoredFrom { earlier_deletes } => sources.push(source.without(&earlier_deletes)),
+                Lineage::Unrelated => {}
             }
         }
         // If the newest snapshot is damaged, find its delete requests by listing the tenant's folder in the backup. They can still be

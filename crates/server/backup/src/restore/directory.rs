@@ -40,7 +40,7 @@ fn is_change(document: &IndexEntry) -> bool {
 }
 
 impl Run<'_> {
-    pub(super) async fn rewind_directory(
+    pub(super) async fn roll_back_directory(
         &self,
         chosen: &Manifest,
         newest: &Manifest,
@@ -60,14 +60,14 @@ impl Run<'_> {
         add_named_tenants(&mut then.records, chosen);
         add_named_tenants(&mut now.records, newest);
 
-        let rewind = TenantsAndTokensRollback {
+        let roll_back = TenantsAndTokensRollback {
             then: &then.records,
             now: &now.records,
             tenants: &chosen.tenant_ids().collect(),
             undone_tenants: &undo.tenants,
             undone_tokens: &undo.tokens,
         };
-        let RollbackOutcome { tenants_and_tokens: records, notes } = rewind.compute_outcome()?;
+        let RollbackOutcome { tenants_and_tokens: records, notes } = roll_back.compute_outcome()?;
         notes.into_iter().for_each(|note| report.note(note));
         let documents = self.choose_documents(then.documents, now.documents).await?;
         Ok(WantedDirectory { records, documents, is_damaged })

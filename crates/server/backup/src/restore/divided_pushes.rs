@@ -17,8 +17,8 @@ use flamelake_compactor::BlockRewrite;
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{Labels, ProfileId, label_name};
 
-use super::census::{BlockMoved, Census, Window, group_services, is_near, period_of, read_rows};
 use super::deletes::group_by_delete;
+use super::reconciler::{BlockMoved, Reconciler, Window, group_services, is_near, period_of, read_rows};
 use super::rewrite::ROWS_BYTES_MAX;
 use super::snapshot::LocatedBlock;
 use super::transfer::Transfer;
@@ -31,7 +31,7 @@ pub(super) type Profiles = BTreeMap<Labels, Vec<ProfileId>>;
 
 /// The profiles whose pushes have other series in the block `host`.
 #[derive(Debug)]
-pub(super) struct Guests {
+pub(super) struct DividedPushes {
     pub(super) host: Arc<BlockMeta>,
     pub(super) profiles: Profiles,
 }
@@ -55,13 +55,13 @@ fn can_be_joined(block: &BlockMeta) -> bool {
     !block.is_hourly && !is_non_final_block_of_flush(block)
 }
 
-impl Census<'_> {
+impl Reconciler<'_> {
     /// Finds the hosts of the profiles of `block`, or only of the `chosen` ones. Profiles that have no host are left out.
     pub(super) async fn find_hosts(
         &self,
         block: &LocatedBlock,
         chosen: Option<&Profiles>,
-    ) -> anyhow::Result<Vec<Guests>> {
+    ) -> anyhow::Result<Vec<DividedPushes>> {
         for _ in 1..ATTEMPTS_MAX {
             match Box::pin(self.try_to_find_hosts(block, chosen)).await {
                 Err(error) if error.is::<BlockMoved>() => {}
@@ -71,7 +71,11 @@ impl Census<'_> {
         Box::pin(self.try_to_find_hosts(block, chosen)).await
     }
 
-    async fn try_to_find_hosts(&self, block: &LocatedBlock, chosen: Option<&Profiles>) -> anyhow::Result<Vec<Guests>> {
+    async fn try_to_find_hosts(
+        &self,
+        block: &LocatedBlock,
+        chosen: Option<&Profiles>,
+    ) -> anyhow::Result<Vec<DividedPushes>> {
         let mut hosts = self.list_stored_blocks(None).await?;
         hosts.retain(|host| {
             host.meta.ulid != block.meta.ulid && can_be_joined(&host.meta) && is_near(&block.meta, &host.meta)
@@ -79,7 +83,7 @@ impl Census<'_> {
         if hosts.is_empty() || !can_be_joined(&block.meta) {
             return Ok(Vec::new());
         }
-        let mut guests = BTreeMap::<usize, Profiles>::new();
+        let mut divided = BTreeMap::<usize, Profiles>::new();
         for services in group_services(&block.open().await?.meta) {
             let window = Window { services: &services, period: period_of(&block.meta) };
             let own =
@@ -95,14 +99,14 @@ impl Census<'_> {
                     // The same series in two blocks is a retried push, which a later merge removes.
                     let host = host_by_push.get(&to_push(series, row)).filter(|(_, other)| *other != series);
                     if let Some((host, _)) = host {
-                        guests.entry(*host).or_default().entry(series.clone()).or_default().push(row.id);
+                        divided.entry(*host).or_default().entry(series.clone()).or_default().push(row.id);
                     }
                 }
             }
         }
-        Ok(guests
+        Ok(divided
             .into_iter()
-            .map(|(host, profiles)| Guests { host: Arc::clone(&hosts[host].meta), profiles })
+            .map(|(host, profiles)| DividedPushes { host: Arc::clone(&hosts[host].meta), profiles })
             .collect())
     }
 }
@@ -120,13 +124,13 @@ fn index_pushes(blocks: &[Vec<(Labels, Vec<ProfileRow>)>]) -> HashMap<Push<'_>, 
 
 impl Transfer<'_> {
     /// Merges restored blocks into their hosts. It goes by the stored blocks alone, so it also completes an interrupted restore.
-    pub(super) async fn join_divided_pushes(&self, census: &Census<'_>) -> anyhow::Result<()> {
+    pub(super) async fn join_divided_pushes(&self, reconciler: &Reconciler<'_>) -> anyhow::Result<()> {
         if !self.plan.target.has_blocks() {
             return Ok(());
         }
         let mut failure = None;
         for _ in 0..ATTEMPTS_MAX {
-            let joins = Box::pin(self.plan_joins(census)).await?;
+            let joins = Box::pin(self.plan_joins(reconciler)).await?;
             if joins.is_empty() {
                 return Ok(());
             }
@@ -142,26 +146,26 @@ impl Transfer<'_> {
         Err(failure.unwrap_or_else(|| BlockMoved.into()))
     }
 
-    async fn plan_joins(&self, census: &Census<'_>) -> anyhow::Result<Vec<Join>> {
-        let wanted = census.list_blocks();
+    async fn plan_joins(&self, reconciler: &Reconciler<'_>) -> anyhow::Result<Vec<Join>> {
+        let wanted = reconciler.list_blocks();
         let is_restored = |block: &BlockMeta| {
             block.log_ranges.iter().any(|range| range.log.starts_with(BACKUP_RESTORE_LOG_NAME_PREFIX))
                 && wanted.iter().any(|source| is_near(&source.meta, block))
         };
         let mut joins = BTreeMap::<Ulid, Join>::new();
         let mut joined = BTreeSet::new();
-        for block in census.list_stored_blocks(None).await? {
+        for block in reconciler.list_stored_blocks(None).await? {
             if !is_restored(&block.meta) || joins.contains_key(&block.meta.ulid) {
                 continue;
             }
-            let hosts = match census.find_hosts(&block, None).await {
+            let hosts = match reconciler.find_hosts(&block, None).await {
                 // A merge has replaced the block, and the cleanup has deleted it.
                 Err(error) if is_not_found(&error) => continue,
                 found => found?,
             };
             // A block takes part in only one merge at a time.
             let is_free = |host: &Arc<BlockMeta>| host.shard == block.meta.shard && !joined.contains(&host.ulid);
-            if let Some(host) = hosts.into_iter().map(|guests| guests.host).find(is_free) {
+            if let Some(host) = hosts.into_iter().map(|divided| divided.host).find(is_free) {
                 joined.insert(block.meta.ulid);
                 joins.entry(host.ulid).or_insert(Join { host, restored: Vec::new() }).restored.push(block.meta);
             }

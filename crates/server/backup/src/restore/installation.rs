@@ -30,7 +30,7 @@ impl Run<'_> {
         report.note(format!("restoring the snapshot of {}", format_timestamp(chosen.at_ms)));
         let manifests = &self.history.manifests;
         let newest = manifests.iter().rfind(|manifest| manifest.installation == chosen.installation).unwrap_or(chosen);
-        let wanted = self.rewind_directory(chosen, newest).await?;
+        let wanted = self.roll_back_directory(chosen, newest).await?;
         ensure!(
             !chosen.tenants.is_empty() || !wanted.documents.is_empty(),
             "there is nothing to restore, because the backup has no tenants: check that the --backup.* flags point to your backup"

@@ -13,8 +13,8 @@ use flamelake_catalog::damaged_blocks_folder;
 use flamelake_model::TenantId;
 
 use super::RestoreRequest;
-use super::census::Census;
 use super::comparison::Tally;
+use super::reconciler::Reconciler;
 use super::salvage::Salvage;
 use super::transfer::Transfer;
 use crate::StorageOrBackup;
@@ -74,7 +74,7 @@ impl Transfer<'_> {
 
         let plan = self.run.plan_without_backup(tenant, Some(&salvage.damaged), salvage.pieces).await?;
         let transfer = Transfer::new(self.run, self.directory, &plan, self.settings.clone(), self.faults);
-        let count = async || Census::new(&transfer, BTreeSet::new()).await?.count().await;
+        let count = async || Reconciler::new(&transfer, BTreeSet::new()).await?.count().await;
         let found_before = Box::pin(count()).await?.found;
         Box::pin(transfer.add_missing()).await?;
         let Tally { expected, found, uncertain, displaced, .. } = Box::pin(count()).await?;

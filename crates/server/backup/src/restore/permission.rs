@@ -27,17 +27,17 @@ pub(super) struct Life<'a> {
 
 /// How a tenant is related to the tenant in a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Kinship {
+pub(super) enum Lineage {
     /// Both are the same tenant: they have the same name, and the name was not erased and reused in between.
     Same,
     /// An earlier restore has copied profiles of the snapshot's customer into this tenant. `earlier_deletes` are the tenant's delete
     /// requests from before that restore, which do not apply to these profiles.
-    Heir {
+    RestoredFrom {
         earlier_deletes: BTreeSet<Ulid>,
     },
     /// Release 0.3.0 has restored data of unknown origin into this tenant. The tenant's delete requests are applied, but it is not assumed
     /// to be the same customer.
-    PossibleHeir,
+    PossiblyRestoredFrom,
     Unrelated,
 }
 
@@ -47,34 +47,35 @@ impl Life<'_> {
     }
 
     /// Returns how `other` is related to `self`, which must be the tenant in the snapshot.
-    pub(super) fn find_kinship(self, other: Life<'_>) -> Kinship {
-        let heir = |earlier_deletes: &BTreeSet<Ulid>| Kinship::Heir { earlier_deletes: earlier_deletes.clone() };
+    pub(super) fn find_lineage(self, other: Life<'_>) -> Lineage {
+        let restored =
+            |earlier_deletes: &BTreeSet<Ulid>| Lineage::RestoredFrom { earlier_deletes: earlier_deletes.clone() };
         if let Some(origin) = other.settings.record_of_restore_from(&self.id()) {
-            return heir(&origin.earlier_deletes);
+            return restored(&origin.earlier_deletes);
         }
         if other.id() == self.id() {
-            return Kinship::Same;
+            return Lineage::Same;
         }
         // The snapshot's tenant may itself have been restored from an earlier tenant. That earlier tenant belongs to the same customer, and
         // so does every other tenant that was restored from it.
         for (ancestor, _) in self.settings.list_restores_by_source_tenant() {
             if let Some(origin) = other.settings.record_of_restore_from(&ancestor) {
-                return heir(&origin.earlier_deletes);
+                return restored(&origin.earlier_deletes);
             } else if other.id() == ancestor {
-                return heir(&BTreeSet::new());
+                return restored(&BTreeSet::new());
             }
         }
-        self.find_legacy_kinship(other)
+        self.find_legacy_lineage(other)
     }
 
-    fn find_legacy_kinship(self, other: Life<'_>) -> Kinship {
+    fn find_legacy_lineage(self, other: Life<'_>) -> Lineage {
         let logs = Vec::from_iter(other.catalog.covered.keys().filter(|log| log.starts_with(LEGACY_LOG_PREFIX)));
         if !logs.is_empty() && logs.contains(&&name_legacy_log(self.catalog)) {
-            return Kinship::Heir { earlier_deletes: BTreeSet::new() };
+            return Lineage::RestoredFrom { earlier_deletes: BTreeSet::new() };
         }
         let shares_block = other.catalog.blocks.keys().any(|block| self.catalog.blocks.contains_key(block));
         let was_restored = !logs.is_empty() || shares_block;
-        if other.tenant == self.tenant && was_restored { Kinship::PossibleHeir } else { Kinship::Unrelated }
+        if other.tenant == self.tenant && was_restored { Lineage::PossiblyRestoredFrom } else { Lineage::Unrelated }
     }
 }
 
@@ -90,7 +91,7 @@ fn name_legacy_log(catalog: &CatalogState) -> String {
 pub(super) struct Target<'a> {
     pub(super) name: &'a TenantId,
     pub(super) settings: &'a TenantSettings,
-    pub(super) kinship: Kinship,
+    pub(super) lineage: Lineage,
     /// Whether the target has the same name as the snapshot's tenant.
     pub(super) has_same_name: bool,
     /// Whether the target is known to be in the installation that the snapshot was taken from. Other installations can use the same tenant
@@ -108,7 +109,7 @@ pub(super) enum Relation {
     /// The target is the tenant that the snapshot was taken from.
     Itself,
     /// The target has received the same customer's profiles through an earlier restore.
-    Heir,
+    RestoredFrom,
     /// The target has no profiles.
     Empty,
 }
@@ -128,15 +129,15 @@ impl Target<'_> {
         }
         // Once a tenant is completely erased, its stored settings describe only the old tenant. The restore then creates a new, unrelated
         // tenant with that name.
-        let kinship = if self.settings.is_erasure_complete() { &Kinship::Unrelated } else { &self.kinship };
-        match kinship {
-            Kinship::Heir { .. } => Ok(Relation::Heir),
-            Kinship::Same if self.is_in_same_installation => Ok(Relation::Itself),
+        let lineage = if self.settings.is_erasure_complete() { &Lineage::Unrelated } else { &self.lineage };
+        match lineage {
+            Lineage::RestoredFrom { .. } => Ok(Relation::RestoredFrom),
+            Lineage::Same if self.is_in_same_installation => Ok(Relation::Itself),
             _ if self.has_profiles => bail!(
                 "cannot restore into the tenant {name}: the storage already has data of tenant {name}, which may belong to a different customer \
                  than the snapshot. To keep the two apart, restore under another tenant name with --as NAME"
             ),
-            Kinship::PossibleHeir | Kinship::Unrelated
+            Lineage::PossiblyRestoredFrom | Lineage::Unrelated
                 if self.has_same_name && self.has_tokens && !self.is_removal_undone =>
             {
                 bail!(
@@ -184,7 +185,7 @@ pub(super) mod tests {
         let target = Target {
             name: &name,
             settings: target,
-            kinship: snapshot.find_kinship(Life { tenant: &name, settings: target, catalog: &catalog }),
+            lineage: snapshot.find_lineage(Life { tenant: &name, settings: target, catalog: &catalog }),
             has_same_name: name == acme,
             is_in_same_installation: facts.contains("installation"),
             has_profiles: facts.contains("profiles"),
@@ -202,9 +203,12 @@ pub(super) mod tests {
     #[test]
     fn the_tenant_itself_and_its_heirs_may_have_profiles() {
         assert_eq!(judge("acme", &settings(1, "active", &[]), "installation profiles"), Ok(Relation::Itself));
-        assert_eq!(judge("acme", &settings(2, "active", &[("acme@1", false)]), "profiles tokens"), Ok(Relation::Heir));
-        assert_eq!(judge("copy", &settings(0, "suspended", &[("acme", true)]), "profiles"), Ok(Relation::Heir));
-        assert_eq!(judge("copy", &settings(0, "active", &[]), "profiles legacy-restore"), Ok(Relation::Heir));
+        assert_eq!(
+            judge("acme", &settings(2, "active", &[("acme@1", false)]), "profiles tokens"),
+            Ok(Relation::RestoredFrom)
+        );
+        assert_eq!(judge("copy", &settings(0, "suspended", &[("acme", true)]), "profiles"), Ok(Relation::RestoredFrom));
+        assert_eq!(judge("copy", &settings(0, "active", &[]), "profiles legacy-restore"), Ok(Relation::RestoredFrom));
     }
 
     #[test]

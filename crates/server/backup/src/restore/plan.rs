@@ -9,7 +9,7 @@ use flamelake_catalog::CatalogState;
 use flamelake_model::TenantId;
 
 use super::deletes::{Delete, KnownDeletes, StoredDeletes, group_by_delete};
-use super::permission::{Kinship, Life, Relation, Target};
+use super::permission::{Life, Lineage, Relation, Target};
 use super::snapshot::{LocatedBlock, TenantSnapshot};
 use super::{RestoreRequest, Run};
 use crate::history::PartVersion;
@@ -103,7 +103,7 @@ impl Run<'_> {
         let target = self.inspect(self.request.target_of(tenant), directory).await?;
         let can_write_catalog = self.evidence_of_use.is_none() && target.name == *tenant && target.is_unused;
         let method = if can_write_catalog { Method::Checkpoint } else { Method::Additions };
-        let kinship = snapshot.life().find_kinship(target.life());
+        let lineage = snapshot.life().find_lineage(target.life());
         let relation = match mode {
             RestoreMode::Installation => Relation::Itself,
             RestoreMode::Named => {
@@ -112,10 +112,10 @@ impl Run<'_> {
                     settings: &target.settings,
                     has_same_name: target.name == *tenant,
                     is_in_same_installation: self.is_in_same_installation(&target, &snapshot, version),
-                    has_profiles: self.has_profiles(&target, &kinship, method),
+                    has_profiles: self.has_profiles(&target, &lineage, method),
                     has_tokens: directory.has_tokens_for_tenant(&target.name),
                     is_removal_undone: self.request.undo.tenants.contains(tenant),
-                    kinship: kinship.clone(),
+                    lineage: lineage.clone(),
                 };
                 facts.judge()?
             }
@@ -123,24 +123,24 @@ impl Run<'_> {
 
         // Decide which of the target tenant's delete requests to ignore. Those made before it first received this customer's profiles were
         // meant for other data. All its other requests apply to the restored profiles.
-        let ignored = match kinship {
-            Kinship::Same | Kinship::PossibleHeir => BTreeSet::new(),
-            Kinship::Heir { earlier_deletes } => earlier_deletes,
-            Kinship::Unrelated => target.deletes.clone(),
+        let ignored = match lineage {
+            Lineage::Same | Lineage::PossiblyRestoredFrom => BTreeSet::new(),
+            Lineage::RestoredFrom { earlier_deletes } => earlier_deletes,
+            Lineage::Unrelated => target.deletes.clone(),
         };
         let mut stored = vec![StoredDeletes { tenant: target.name.clone(), ignored: ignored.clone() }];
         let mut knows_all_deletes = relation == Relation::Itself;
         if target.name != *tenant {
             let original = self.inspect(tenant, directory).await?;
             let is_in_same_installation = self.is_in_same_installation(&original, &snapshot, version);
-            let ignored = match snapshot.life().find_kinship(original.life()) {
-                Kinship::Same if is_in_same_installation => {
+            let ignored = match snapshot.life().find_lineage(original.life()) {
+                Lineage::Same if is_in_same_installation => {
                     knows_all_deletes = !original.settings.has_erasure_begun();
                     Some(BTreeSet::new())
                 }
-                Kinship::PossibleHeir => Some(BTreeSet::new()),
-                Kinship::Heir { earlier_deletes } => Some(earlier_deletes),
-                Kinship::Same | Kinship::Unrelated => None,
+                Lineage::PossiblyRestoredFrom => Some(BTreeSet::new()),
+                Lineage::RestoredFrom { earlier_deletes } => Some(earlier_deletes),
+                Lineage::Same | Lineage::Unrelated => None,
             };
             stored.extend(ignored.map(|ignored| StoredDeletes { tenant: tenant.clone(), ignored }));
         }
@@ -222,11 +222,11 @@ impl Run<'_> {
         Ok(storage.bucket.list_folders(&folder).await?.is_empty() || storage.bucket.list(&folder).await?.is_empty())
     }
 
-    fn has_profiles(&self, target: &StoredTenant, kinship: &Kinship, method: Method) -> bool {
+    fn has_profiles(&self, target: &StoredTenant, lineage: &Lineage, method: Method) -> bool {
         // Profiles in the destination's write-ahead logs normally count as profiles that the target tenant already has. Ignore them if the
         // tenant is restored from its own snapshot with `Method::Checkpoint`. The restored catalog then records how much of each log is in
         // blocks, so the next server replays only the rest.
-        let are_logs_its_own = method == Method::Checkpoint && *kinship == Kinship::Same;
+        let are_logs_its_own = method == Method::Checkpoint && *lineage == Lineage::Same;
         let has_logged_rows = self.storage_logs.has_rows_above(&target.name, &target.catalog);
         !target.catalog.blocks.is_empty() || (has_logged_rows && !are_logs_its_own)
     }

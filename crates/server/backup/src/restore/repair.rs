@@ -9,9 +9,9 @@ use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_model::TenantId;
 use futures::future::LocalBoxFuture;
 
-use super::census::Census;
 use super::plan::{Plan, RestoreMode};
-use super::transfer::{Faults, Transfer};
+use super::reconciler::Reconciler;
+use super::transfer::{RestoreErrors, Transfer};
 use super::{ChangesToUndo, RestoreRequest, Run};
 use crate::place::PlaceKind;
 use crate::{ProgressReporter, StorageOrBackup, format_timestamp};
@@ -74,13 +74,14 @@ impl<'a> RepairRequest<'a> {
         self.check_names(run).await?;
         let plan = self.plan(run).await?;
         let directory = TenantsInRestoreTarget::open(&storage.bucket, &storage.clock).await?;
-        let faults = Faults::new(self.report, tenant);
+        let faults = RestoreErrors::new(self.report, tenant);
         let transfer = Transfer::new(run, &directory, &plan, plan.target.settings.clone(), &faults);
         let is_chosen = |block: Ulid| self.block.is_none_or(|chosen| chosen == block);
 
         transfer.adopt_interrupted_commit().await?;
-        let census = Census::new(&transfer, BTreeSet::new()).await?;
-        let mut counts = Box::pin(transfer.repair_blocks(&census, &|meta: &BlockMeta| is_chosen(meta.ulid))).await?;
+        let reconciler = Reconciler::new(&transfer, BTreeSet::new()).await?;
+        let mut counts =
+            Box::pin(transfer.repair_blocks(&reconciler, &|meta: &BlockMeta| is_chosen(meta.ulid))).await?;
         for block in storage.list_kept_blocks(tenant).await?.into_iter().filter(|block| is_chosen(*block)) {
             counts.recovered += Box::pin(transfer.recover_kept_block(block)).await?;
         }

@@ -5,11 +5,11 @@ use std::cmp::Reverse;
 
 use anyhow::Context as _;
 use flamelake_catalog::estimate_disk_bytes;
-use flamelake_object_storage::{RoomPurpose, SizeLimit, StorageError};
+use flamelake_object_storage::{SizeLimit, SpacePurpose, StorageError};
 
 use super::Run;
-use super::census::Census;
 use super::plan::{Method, Plan, Scope};
+use super::reconciler::Reconciler;
 use super::snapshot::LocatedBlock;
 use super::transfer::Transfer;
 use crate::objects::is_missing_or_damaged;
@@ -53,7 +53,7 @@ impl Run<'_> {
         }
         let block_bytes: u64 = plan.snapshot.blocks.iter().map(|block| estimate_disk_bytes(&block.meta)).sum();
         let document_bytes: u64 = plan.snapshot.documents.iter().map(|document| document.bytes).sum();
-        match self.make_room(block_bytes + document_bytes, RoomPurpose::Addition).await {
+        match self.make_room(block_bytes + document_bytes, SpacePurpose::Addition).await {
             // Nothing may block a restore after a disaster. The next server holds the excess back, and alerts.
             Err(error)
                 if is_no_room(&error) && plan.method == Method::Checkpoint && self.request.tenants.is_empty() =>
@@ -68,14 +68,14 @@ impl Run<'_> {
     /// Makes room for the replacement of a block. Like the rewrite of a delete, the caller goes on even if it does not fit. The block
     /// can be older than the size, or a smaller size can still be waiting.
     pub(super) async fn make_room_for_replacement(&self, bytes: u64) -> anyhow::Result<()> {
-        match self.make_room(bytes, RoomPurpose::Replacement).await {
+        match self.make_room(bytes, SpacePurpose::Replacement).await {
             Err(error) if is_no_room(&error) => Ok(()),
             made => made,
         }
     }
 
     /// Fails unless `bytes` fit. If necessary, it first deletes the files of replaced blocks, as the server does when it lacks room.
-    async fn make_room(&self, bytes: u64, purpose: RoomPurpose) -> anyhow::Result<()> {
+    async fn make_room(&self, bytes: u64, purpose: SpacePurpose) -> anyhow::Result<()> {
         let storage = self.request.storage;
         if self.has_room(bytes, purpose).await? {
             return Ok(());
@@ -87,11 +87,11 @@ impl Run<'_> {
             }
         }
         storage.bucket.forget_measured_sizes().await;
-        Ok(storage.bucket.claim_room(bytes, purpose).await.map(drop)?)
+        Ok(storage.bucket.reserve_space(bytes, purpose).await.map(drop)?)
     }
 
-    async fn has_room(&self, bytes: u64, purpose: RoomPurpose) -> Result<bool, StorageError> {
-        match self.request.storage.bucket.claim_room(bytes, purpose).await {
+    async fn has_room(&self, bytes: u64, purpose: SpacePurpose) -> Result<bool, StorageError> {
+        match self.request.storage.bucket.reserve_space(bytes, purpose).await {
             Err(StorageError::NoRoom { .. }) => Ok(false),
             claimed => claimed.map(|_| true),
         }
@@ -115,25 +115,25 @@ impl Run<'_> {
 
 impl Transfer<'_> {
     /// Checks the room for the profiles and uploads that the tenant lacks. Notes the displaced blocks that must stay out.
-    pub(super) async fn check_room_for_missing(&self, census: &Census<'_>) -> anyhow::Result<()> {
+    pub(super) async fn check_room_for_missing(&self, reconciler: &Reconciler<'_>) -> anyhow::Result<()> {
         let Some(limit) = self.run.request.storage.bucket.size_limit() else { return Ok(()) };
         if needs_whole_snapshot(self.plan) {
             return Ok(());
         }
         let upload_bytes: u64 = self.list_missing_uploads().await?.iter().flatten().map(|file| file.bytes).sum();
         let add_up = |additions: &[Addition<'_>]| upload_bytes + additions.iter().map(|one| one.bytes).sum::<u64>();
-        let mut additions = list_additions(census).await?;
-        if self.run.has_room(add_up(&additions), RoomPurpose::Addition).await? {
+        let mut additions = list_additions(reconciler).await?;
+        if self.run.has_room(add_up(&additions), SpacePurpose::Addition).await? {
             return Ok(());
         }
         // Only building a part of a block shows its size, because a few profiles can take most of the bytes.
         for addition in additions.iter_mut().filter(|addition| !addition.is_whole_block) {
-            addition.bytes = match Box::pin(self.extract_missing_rows(addition.source, census, None)).await {
+            addition.bytes = match Box::pin(self.extract_missing_rows(addition.source, reconciler, None)).await {
                 Err(error) if is_missing_or_damaged(&error) => 0,
                 parts => parts?.iter().map(|part| estimate_disk_bytes(&part.block.meta)).sum(),
             };
         }
-        let checked = match self.run.make_room(add_up(&additions), RoomPurpose::Addition).await {
+        let checked = match self.run.make_room(add_up(&additions), SpacePurpose::Addition).await {
             Err(error) if is_no_room(&error) && self.plan.scope == Scope::All => {
                 let oldest = self.run.find_oldest_blocks().await?;
                 let (displaced, required): (Vec<_>, Vec<_>) =
@@ -152,12 +152,12 @@ impl Transfer<'_> {
         required_bytes: u64,
         limit: SizeLimit,
     ) -> anyhow::Result<()> {
-        self.run.request.storage.bucket.claim_room(required_bytes, RoomPurpose::Addition).await.map(drop)?;
+        self.run.request.storage.bucket.reserve_space(required_bytes, SpacePurpose::Addition).await.map(drop)?;
         displaced.sort_by_key(|addition| Reverse(addition.newest_ns));
         let mut bytes = required_bytes + limit.free_bytes();
         for addition in displaced {
             bytes += addition.bytes;
-            if !self.run.has_room(bytes, RoomPurpose::Replacement).await? {
+            if !self.run.has_room(bytes, SpacePurpose::Replacement).await? {
                 self.displaced_blocks.borrow_mut().insert(addition.source.meta.ulid);
             }
         }
@@ -166,10 +166,10 @@ impl Transfer<'_> {
 }
 
 /// Lists the blocks of the snapshot that have missing profiles, each with its whole size.
-async fn list_additions<'a>(census: &Census<'a>) -> anyhow::Result<Vec<Addition<'a>>> {
+async fn list_additions<'a>(reconciler: &Reconciler<'a>) -> anyhow::Result<Vec<Addition<'a>>> {
     let mut additions = Vec::new();
-    for source in census.list_blocks() {
-        let comparison = match Box::pin(census.compare(source, None)).await {
+    for source in reconciler.list_blocks() {
+        let comparison = match Box::pin(reconciler.compare(source, None)).await {
             Err(error) if is_missing_or_damaged(&error) => continue,
             compared => compared?,
         };

@@ -11,8 +11,8 @@ use flamelake_compactor::BlockRewrite;
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{Labels, TenantId, TimestampNs, label_name};
 
-use super::census::{Window, period_of, read_rows};
 use super::profile_set::ProfileSet;
+use super::reconciler::{Window, period_of, read_rows};
 use super::rewrite::ROWS_BYTES_MAX;
 use super::snapshot::LocatedBlock;
 use crate::index::IndexEntry;

@@ -7,12 +7,12 @@ use flamelake_admin::{TenantRestoreRequest, TenantSettings, TenantsAndTokensSnap
 use flamelake_catalog::delete_objects::{DELETE_UNDO_RECORD_FILE_NAME, DeleteUndoRecord, encode_delete_record};
 use flamelake_model::TenantId;
 
-use super::census::Census;
 use super::comparison::Tally;
 use super::deletes::delete_key;
 use super::permission::Relation;
 use super::plan::{Method, Plan, RestoreMode, Scope, restoring_key};
-use super::transfer::{Faults, Transfer};
+use super::reconciler::Reconciler;
+use super::transfer::{RestoreErrors, Transfer};
 use super::{RestoreRequest, RestoredProfileCounts, Run, TenantOutcome};
 use crate::history::PartVersion;
 use crate::objects::put;
@@ -40,7 +40,7 @@ impl Run<'_> {
         directory: &TenantsInRestoreTarget,
         installation: Option<RestoredDirectory<'_>>,
     ) -> TenantOutcome {
-        let faults = Faults::new(self.request.report, tenant);
+        let faults = RestoreErrors::new(self.request.report, tenant);
         let mut restored = RestoredProfileCounts::default();
         let mut is_undo = false;
         for version in versions {
@@ -70,7 +70,7 @@ impl Run<'_> {
         version: PartVersion<'_>,
         directory: &TenantsInRestoreTarget,
         installation: Option<RestoredDirectory<'_>>,
-        faults: &Faults<'_>,
+        faults: &RestoreErrors<'_>,
     ) -> anyhow::Result<(RestoredProfileCounts, Scope)> {
         let tenant = faults.tenant;
         let plan = match installation {
@@ -91,13 +91,13 @@ impl Run<'_> {
             Method::Checkpoint => {
                 let is_billed_already = installation.is_some_and(|installation| installation.has_usage);
                 let damaged = Box::pin(transfer.write_checkpoint(is_billed_already)).await?;
-                let census = Census::new(&transfer, damaged).await?;
-                census.count().await?
+                let reconciler = Reconciler::new(&transfer, damaged).await?;
+                reconciler.count().await?
             }
             Method::Additions => {
                 Box::pin(transfer.add_missing()).await?;
-                let census = Census::new(&transfer, BTreeSet::new()).await?;
-                census.count().await?
+                let reconciler = Reconciler::new(&transfer, BTreeSet::new()).await?;
+                reconciler.count().await?
             }
         };
         transfer.report_count(&tally);
@@ -123,7 +123,7 @@ impl Run<'_> {
             Some(installation) => installation.is_own && !target.settings.is_removal_pending(),
             None => *relation == Relation::Empty || lacks_settings,
         };
-        if plan.scope == Scope::Undone || !(inherits_settings || *relation == Relation::Heir) {
+        if plan.scope == Scope::Undone || !(inherits_settings || *relation == Relation::RestoredFrom) {
             return Ok(target.settings.clone());
         }
 

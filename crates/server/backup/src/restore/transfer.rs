@@ -14,14 +14,14 @@ use crate::ProgressReporter;
 
 /// Collects the errors in the restore of one tenant. The restore continues with the tenant's other data, and fails at the end.
 #[derive(Debug)]
-pub(super) struct Faults<'a> {
+pub(super) struct RestoreErrors<'a> {
     report: ProgressReporter<'a>,
     pub(super) tenant: &'a TenantId,
     /// The items for which an error was reported. Several steps can hit the same damaged block, which is reported only once.
     subjects: RefCell<BTreeSet<String>>,
 }
 
-impl<'a> Faults<'a> {
+impl<'a> RestoreErrors<'a> {
     pub(super) fn new(report: ProgressReporter<'a>, tenant: &'a TenantId) -> Self {
         Self { report, tenant, subjects: RefCell::default() }
     }
@@ -50,7 +50,7 @@ pub(super) struct Transfer<'a> {
     /// The tenant that receives the profiles.
     pub(super) target: TenantLife,
     pub(super) settings: TenantSettings,
-    pub(super) faults: &'a Faults<'a>,
+    pub(super) faults: &'a RestoreErrors<'a>,
     /// The target's blocks in which every byte has been checked.
     pub(super) verified_blocks: RefCell<BTreeSet<Ulid>>,
     /// The snapshot's blocks that are not restored, because `compactor.retention-size` has displaced them and they do not fit.
@@ -63,7 +63,7 @@ impl<'a> Transfer<'a> {
         directory: &'a TenantsInRestoreTarget,
         plan: &'a Plan,
         settings: TenantSettings,
-        faults: &'a Faults<'a>,
+        faults: &'a RestoreErrors<'a>,
     ) -> Self {
         let target = TenantLife { tenant: plan.target.name.clone(), number: settings.earlier_tenants_with_same_name() };
         let verified_blocks = RefCell::default();

@@ -33,7 +33,7 @@ pub(super) async fn build(
         token_file,
         catalog: Arc::clone(&store.catalog),
         ingesters: local.admin_targets(deps.cluster),
-        members: Arc::clone(&deps.inquiries) as _,
+        members: Arc::clone(&deps.broadcaster) as _,
         meters,
         owns: deps.roles.has(ClusterRole::Compactor).then(|| Box::new(owns) as _),
         forget_head: Box::new(move |tenant| {
@@ -45,14 +45,14 @@ pub(super) async fn build(
         cleanup_interval: deps.settings.compactor.cleanup_interval,
         registry: deps.registry.clone(),
     });
-    deps.inquiries.register_topic_handler(ClusterBroadcastTopic::Admin, &admin);
+    deps.broadcaster.register_topic_handler(ClusterBroadcastTopic::Admin, &admin);
     admin.load_tenants_and_tokens().await;
     let contribution = Contribution {
         public: RouterBuilder::new().with_http_routes(admin.tenant_routes(deps.settings.tenancy())),
         guarded: admin
             .admin_api_routes(Arc::new(move || flamelake_ring::build_ring_report(&ring)))
             .merge(flamelake_web::admin_ui_routes()),
-        members: RouterBuilder::new().with_grpc_service(Arc::clone(&deps.inquiries).into_grpc_service()),
+        members: RouterBuilder::new().with_grpc_service(Arc::clone(&deps.broadcaster).into_grpc_service()),
         ..Contribution::default()
     };
     (Arc::clone(&admin), contribution.with_task("admin API", |stop| admin.run_background_tasks(stop)))

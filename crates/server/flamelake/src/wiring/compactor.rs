@@ -44,11 +44,11 @@ pub(super) async fn build(
         },
     );
     let compactor = if deps.settings.has_peers() { compactor } else { compactor.with_retention_by_size().await };
-    let push_statistics = PushStatisticsEraser(Arc::clone(&deps.inquiries) as _);
+    let push_statistics = PushStatisticsEraser(Arc::clone(&deps.broadcaster) as _);
     let findings = FindingStore::new(store.bucket.clone(), Arc::clone(deps.clock));
     let compactor = compactor.with_removal_listener(Arc::new(findings)).with_removal_listener(admin);
     let compactor = Arc::new(compactor.with_removal_listener(Arc::new(push_statistics)));
-    deps.inquiries.register_topic_handler(ClusterBroadcastTopic::StoredBytes, &compactor);
+    deps.broadcaster.register_topic_handler(ClusterBroadcastTopic::StoredBytes, &compactor);
     let contribution = Contribution {
         operators: RouterBuilder::new().with_http_routes(compactor_status_routes(Arc::clone(&compactor))),
         guarded: delete_api_routes(Arc::clone(&compactor), deps.settings.tenancy()),
@@ -78,7 +78,7 @@ impl TenantOwnership for OwnedTenants {
         !self.directory.may_compact(tenant)
     }
 
-    fn seat(&self) -> Option<CompactorIndexAndCount> {
+    fn position(&self) -> Option<CompactorIndexAndCount> {
         self.members
             .as_ref()?
             .own_position_among_compactors()

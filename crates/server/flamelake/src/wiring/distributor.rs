@@ -22,7 +22,7 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
     let methods =
         flamelake_distributor::register_push_methods(RpcRouter::new(), Arc::clone(&distributor), body_bytes_max);
     let meters = vec![Arc::clone(distributor.usage_meter())];
-    deps.inquiries.register_topic_handler(ClusterBroadcastTopic::Pushes, &distributor);
+    deps.broadcaster.register_topic_handler(ClusterBroadcastTopic::Pushes, &distributor);
     let routes = flamelake_distributor::ingest_routes(distributor, deps.settings.tenancy());
     Ok(Contribution {
         public: RouterBuilder::new().with_rpc_methods(methods).with_http_routes(routes),
@@ -34,7 +34,7 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
 /// Builds the routes of three reports that cover all distributors: refused pushes, ingestion costs, and label cardinality.
 pub(super) fn reports(deps: &Deps<'_>) -> Contribution {
     let refusals = flamelake_distributor::routes_for_push_statistics(
-        Arc::clone(&deps.inquiries) as _,
+        Arc::clone(&deps.broadcaster) as _,
         deps.settings.tenancy(),
         Arc::clone(deps.clock),
     );

@@ -172,8 +172,8 @@ fn findings(deps: &Deps<'_>, store: &Store, apis: &QueryApis) -> anyhow::Result<
     let owned = OwnedTenants::new(deps, store);
     let OwnedTenants(ring, directory) = OwnedTenants::new(deps, store);
     let owns: ShouldCheckTenantFn = Arc::new(move |tenant| owned.owns(tenant));
-    let members = Arc::clone(&deps.inquiries);
-    let distributors = Arc::clone(&deps.inquiries);
+    let members = Arc::clone(&deps.broadcaster);
+    let distributors = Arc::clone(&deps.broadcaster);
     let findings_deps = FindingsServiceDeps {
         querier: Arc::new(apis.frontend.clone()),
         incidents: MinuteCheck::new(apis.overviews.clone(), size_own_cache(deps) as usize),
@@ -193,12 +193,12 @@ fn findings(deps: &Deps<'_>, store: &Store, apis: &QueryApis) -> anyhow::Result<
         owns,
         is_active: Arc::new(move |tenant| directory.is_tenant_active(tenant)),
         owns_service: Arc::new(move |tenant, service| ring.as_ref().is_none_or(|it| it.is_checker_of(tenant, service))),
-        members: Arc::clone(&deps.inquiries) as _,
+        members: Arc::clone(&deps.broadcaster) as _,
         clock: Arc::clone(deps.clock),
         registry: deps.registry.clone(),
     };
     let findings = FindingsService::new(&deps.settings.findings, findings_deps)?;
-    deps.inquiries.register_topic_handler(ClusterBroadcastTopic::Checks, findings.progress());
+    deps.broadcaster.register_topic_handler(ClusterBroadcastTopic::Checks, findings.progress());
     Ok(findings)
 }
 

@@ -47,8 +47,8 @@ impl Server {
             .spawn()
             .unwrap();
         let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
-        let greeting = lines.next().unwrap().unwrap();
-        let url = greeting.split_whitespace().find(|word| word.contains("://")).unwrap().to_owned();
+        let banner = lines.next().unwrap().unwrap();
+        let url = banner.split_whitespace().find(|word| word.contains("://")).unwrap().to_owned();
         Self { process, url }
     }
 

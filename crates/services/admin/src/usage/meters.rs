@@ -47,7 +47,7 @@ impl AdminService {
                 .iter()
                 .map(|(day, own)| (key(*day, &self.run_id), encode_cluster_message_as_json(own))),
         );
-        let uses = self.deps.directory.visits.lock().list_uses();
+        let uses = self.deps.directory.access_tracker.lock().list_uses();
         objects.insert(format!("{USES_FOLDER}{}.json", self.run_id), encode_cluster_message_as_json(&uses));
         saved.retain(|key, _| objects.contains_key(key));
         for (key, json) in objects {

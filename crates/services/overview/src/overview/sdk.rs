@@ -10,47 +10,47 @@ pub(super) const SDK_LABELS: [&str; 4] = ["pyroscope_spy", "otel.scope.name", "o
 
 struct Sdk {
     /// The ways to recognise this SDK. Each lists suffixes that must all be among the values of [`SDK_LABELS`].
-    marks: &'static [&'static [&'static str]],
+    signatures: &'static [&'static [&'static str]],
     /// For each topic, the instruction for enabling it, or the statement that the SDK cannot record it.
     advice: &'static [(ProfileCategory, &'static str)],
 }
 
 #[rustfmt::skip]
 const SDKS: [Sdk; 8] = [
-    Sdk { marks: &[&["gospy"], &["pyroscope/go"]], advice: &[
+    Sdk { signatures: &[&["gospy"], &["pyroscope/go"]], advice: &[
         (ProfileCategory::Cpu, "Add `ProfileCPU` to `ProfileTypes`."),
         (ProfileCategory::Waiting, "Call `runtime.SetMutexProfileFraction(5)` and `runtime.SetBlockProfileRate(10000)`, and add `ProfileMutexDuration` and `ProfileBlockDuration` to `ProfileTypes`."),
         (ProfileCategory::Allocations, "Add `ProfileAllocSpace` to `ProfileTypes`."),
         (ProfileCategory::Memory, "Add `ProfileInuseSpace` to `ProfileTypes`."),
         (ProfileCategory::Goroutines, "Add `ProfileGoroutines` to `ProfileTypes`."),
     ] },
-    Sdk { marks: &[&["pyspy"], &["pyroscope/python"]], advice: &[
+    Sdk { signatures: &[&["pyspy"], &["pyroscope/python"]], advice: &[
         (ProfileCategory::Waiting, "Python's SDK cannot record it. With its option oncpu turned off, waiting would be shown as CPU time."),
         (ProfileCategory::Memory, "Pass `mem_enabled=True` to `pyroscope.configure`."),
     ] },
-    Sdk { marks: &[&["javaspy"], &["pyroscope/java"]], advice: &[
+    Sdk { signatures: &[&["javaspy"], &["pyroscope/java"]], advice: &[
         (ProfileCategory::Waiting, "Set `PYROSCOPE_FORMAT=jfr` and `PYROSCOPE_PROFILER_LOCK=10ms` to record the waiting for locks. For pools and backends, see docs/agents.md#java."),
         (ProfileCategory::Allocations, "Set `PYROSCOPE_FORMAT=jfr` and `PYROSCOPE_PROFILER_ALLOC=512k`."),
         (ProfileCategory::Memory, "Set `PYROSCOPE_ALLOC_LIVE=true`, together with the profile of allocations. That shows which code keeps its newest objects, but not the size of the heap."),
     ] },
-    Sdk { marks: &[&["nodespy"], &["pyroscope/nodejs"]], advice: &[
+    Sdk { signatures: &[&["nodespy"], &["pyroscope/nodejs"]], advice: &[
         (ProfileCategory::Cpu, "Pass `wall: { collectCpuTime: true }` to `Pyroscope.init`."),
         (ProfileCategory::Waiting, "Call `Pyroscope.start()`, which starts all profilers."),
         (ProfileCategory::Memory, "Call `Pyroscope.start()`, which starts all profilers."),
     ] },
-    Sdk { marks: &[&["rbspy"], &["pyroscope/ruby"]], advice: &[
+    Sdk { signatures: &[&["rbspy"], &["pyroscope/ruby"]], advice: &[
         (ProfileCategory::Waiting, "Ruby's SDK cannot record it. With its option oncpu turned off, waiting would be shown as CPU time."),
     ] },
-    Sdk { marks: &[&["dotnetspy"], &["pyroscope/dotnet"]], advice: &[
+    Sdk { signatures: &[&["dotnetspy"], &["pyroscope/dotnet"]], advice: &[
         (ProfileCategory::Waiting, "Set `PYROSCOPE_PROFILING_WALLTIME_ENABLED=true` and `PYROSCOPE_PROFILING_LOCK_ENABLED=true`."),
         (ProfileCategory::Allocations, "Set `PYROSCOPE_PROFILING_ALLOCATION_ENABLED=true`."),
         (ProfileCategory::Memory, "Set `PYROSCOPE_PROFILING_HEAP_ENABLED=true`."),
     ] },
-    Sdk { marks: &[&["pyroscope/rust"], &["pyroscope-rs"]], advice: &[
+    Sdk { signatures: &[&["pyroscope/rust"], &["pyroscope-rs"]], advice: &[
         (ProfileCategory::Waiting, "Rust's SDK cannot record it."),
         (ProfileCategory::Memory, "The backend pprof-rs of Rust's SDK cannot record it."),
     ] },
-    Sdk { marks: &[&["datadog", "go"]], advice: &[
+    Sdk { signatures: &[&["datadog", "go"]], advice: &[
         (ProfileCategory::Waiting, "Pass `profiler.CPUProfile, profiler.HeapProfile, profiler.MutexProfile, profiler.BlockProfile` to `profiler.WithProfileTypes`."),
         (ProfileCategory::Memory, "Add `profiler.HeapProfile` to `profiler.WithProfileTypes`."),
         (ProfileCategory::Goroutines, "Add `profiler.GoroutineProfile` to `profiler.WithProfileTypes`."),
@@ -76,7 +76,7 @@ pub(super) fn hints_for_missing_profiles(
     received_categories: &[ProfileCategory],
 ) -> Vec<ProfilingSetupHint> {
     let is_sent = |end: &&str| sdk_label_values.iter().any(|value| value.ends_with(end));
-    let is_used = |sdk: &&Sdk| sdk.marks.iter().any(|ends| ends.iter().all(is_sent));
+    let is_used = |sdk: &&Sdk| sdk.signatures.iter().any(|ends| ends.iter().all(is_sent));
     let advice = SDKS.iter().find(is_used).map_or(OTHER_PROFILERS, |sdk| sdk.advice);
     let describe = |&(topic, how): &(ProfileCategory, &str)| {
         let what = match topic {

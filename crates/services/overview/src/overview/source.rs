@@ -156,14 +156,15 @@ impl Overviews {
         let sets: BTreeSet<Labels> = self.frontend.execute(request, query).await?;
         let types = BTreeSet::from_iter(sets.iter().filter_map(|set| set.get(label_name::PROFILE_TYPE)));
         let kinds = group_types_for_overview(&Vec::from_iter(types.into_iter().map(str::to_owned)));
-        let marks = Vec::from_iter(sets.iter().flat_map(|set| SDK_LABELS.map(|name| set.value_or_empty(name))));
+        let signatures = Vec::from_iter(sets.iter().flat_map(|set| SDK_LABELS.map(|name| set.value_or_empty(name))));
         let topics = Vec::from_iter(kinds.iter().map(ProfileCategory::from_profile_types));
         let service = service_of(&selection.selector).filter(|_| !kinds.is_empty());
-        let missing = service.map(|service| hints_for_missing_profiles(&service, &marks, &topics)).unwrap_or_default();
+        let missing =
+            service.map(|service| hints_for_missing_profiles(&service, &signatures, &topics)).unwrap_or_default();
         let mut sources = Vec::new();
         for kind in kinds {
             let mut source = Box::pin(self.open_source(request, kind, selection)).await?;
-            if source.kind.name == "wall" && is_node_js(&marks) && !topics.contains(&ProfileCategory::Cpu) {
+            if source.kind.name == "wall" && is_node_js(&signatures) && !topics.contains(&ProfileCategory::Cpu) {
                 source = source.into_cpu_time();
             }
             sources.push(source);

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
-use flamelake_object_storage::{Bucket, RoomPurpose, StorageError};
+use flamelake_object_storage::{Bucket, SpacePurpose, StorageError};
 use flamelake_rpc::RequestMemoryAccount;
 use flamelake_runtime::clock::SharedClock;
 
@@ -72,7 +72,7 @@ impl Store {
             return Err(StatusError::new(ErrorCode::ResourceExhausted, why));
         }
         self.bucket.check_free_space().map_err(status)?;
-        let _room = self.bucket.claim_room(file.len() as u64, RoomPurpose::Addition).await.map_err(status)?;
+        let _room = self.bucket.reserve_space(file.len() as u64, SpacePurpose::Addition).await.map_err(status)?;
         let now_ms = u64::try_from(self.clock.unix_nanos() / 1_000_000).unwrap_or_default();
         let ulid = ulid::Ulid::from_parts(now_ms, self.clock.random());
         let id = StoredFile::id(ulid, name);

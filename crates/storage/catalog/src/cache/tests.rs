@@ -147,9 +147,9 @@ fn an_unstored_repair_is_never_evidence() {
 }
 
 #[test]
-fn traces_are_limited_too() {
+fn ghosts_are_limited_too() {
     let mut cache = cache_of_bytes(1 << 20);
     visit(&mut cache, 0..5000);
-    let traces = (0..5000).filter(|number| cache.traces.get(&tenant(*number)).is_some()).count();
-    assert!((400..700).contains(&traces), "{traces}");
+    let ghosts = (0..5000).filter(|number| cache.ghosts.get(&tenant(*number)).is_some()).count();
+    assert!((400..700).contains(&ghosts), "{ghosts}");
 }

@@ -404,8 +404,8 @@ async fn empty_folders_are_no_blocks() {
 #[tokio::test]
 async fn a_repair_says_that_marks_were_lost() {
     let mut installation = Installation::after_days(2).await;
-    let mark = installation.catalog.generate_unflushed_rows_marker(LOG);
-    installation.commit(Commit::from_marker_changes(std::slice::from_ref(&mark), &[])).await;
+    let mark = installation.catalog.generate_mark(LOG);
+    installation.commit(Commit::from_mark_changes(std::slice::from_ref(&mark), &[])).await;
     for _ in 0..4 {
         installation.flush().await;
     }
@@ -427,8 +427,8 @@ async fn a_reader_notices_that_another_commit_has_taken_its_version() {
     for has_later_commit in [false, true] {
         let installation = Installation::new();
         installation.flush().await;
-        let [lost, kept] = ["lost/1", "kept/1"]
-            .map(|log| Commit::from_marker_changes(&[installation.catalog.generate_unflushed_rows_marker(log)], &[]));
+        let [lost, kept] =
+            ["lost/1", "kept/1"].map(|log| Commit::from_mark_changes(&[installation.catalog.generate_mark(log)], &[]));
         installation.commit(lost).await;
         installation.lose("tenants/t/catalog/", |key| key.ends_with("02.json")).await;
         let other = open(&installation.bucket, &installation.clock);

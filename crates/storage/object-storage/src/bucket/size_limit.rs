@@ -12,7 +12,7 @@ use flamelake_runtime::boxed;
 use parking_lot::Mutex;
 
 use super::{Bucket, Inner, StoredObjectMetadata};
-use crate::disk::RoomPurpose;
+use crate::disk::SpacePurpose;
 use crate::error::StorageError;
 
 /// File systems allocate space in units of this size.
@@ -58,12 +58,12 @@ impl SizeLimit {
 /// Room that is reserved for objects which are being written. Dropping it gives the room back.
 #[derive(Debug)]
 #[must_use]
-pub struct RoomClaim {
+pub struct SpaceReservation {
     ledger: Option<Arc<SizeLedger>>,
     bytes: u64,
 }
 
-impl Drop for RoomClaim {
+impl Drop for SpaceReservation {
     fn drop(&mut self) {
         if let Some(ledger) = &self.ledger {
             ledger.claimed_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
@@ -93,7 +93,7 @@ pub(super) struct SizeLedger {
 }
 
 impl Bucket {
-    /// Limits the size of the objects below the folder `root`. Writes are not refused: a writer asks with [`Self::claim_room`] first.
+    /// Limits the size of the objects below the folder `root`. Writes are not refused: a writer asks with [`Self::reserve_space`] first.
     pub fn with_size_limit(
         self,
         root: &'static str,
@@ -144,19 +144,19 @@ impl Bucket {
 
     /// Sets `bytes` aside until the result is dropped. Fails with [`StorageError::NoRoom`] if they do not fit below the size limit.
     #[boxed]
-    pub async fn claim_room(&self, bytes: u64, purpose: RoomPurpose) -> Result<RoomClaim, StorageError> {
-        let Some(ledger) = &self.inner.sizes else { return Ok(RoomClaim { ledger: None, bytes }) };
+    pub async fn reserve_space(&self, bytes: u64, purpose: SpacePurpose) -> Result<SpaceReservation, StorageError> {
+        let Some(ledger) = &self.inner.sizes else { return Ok(SpaceReservation { ledger: None, bytes }) };
         let mut measured = ledger.measured.lock().await;
         let stored_bytes: u64 = self.update_measurement(ledger, &mut measured).await?.values().sum();
         let limit = *ledger.limit.lock();
-        let spared_bytes = if purpose == RoomPurpose::Addition { limit.merge_bytes() } else { 0 };
+        let spared_bytes = if purpose == SpacePurpose::Addition { limit.merge_bytes() } else { 0 };
         let taken_bytes = stored_bytes + spared_bytes + ledger.claimed_bytes.load(Ordering::Relaxed);
         let free_bytes = limit.bytes_max.saturating_sub(taken_bytes);
         if bytes > free_bytes {
             return Err(StorageError::NoRoom { needed_bytes: bytes, free_bytes });
         }
         ledger.claimed_bytes.fetch_add(bytes, Ordering::Relaxed);
-        Ok(RoomClaim { ledger: Some(Arc::clone(ledger)), bytes })
+        Ok(SpaceReservation { ledger: Some(Arc::clone(ledger)), bytes })
     }
 
     /// Records that an object was written or deleted.
@@ -234,16 +234,16 @@ mod tests {
     async fn claims_share_the_free_room_and_additions_leave_some_for_merges() {
         let bucket = Bucket::in_memory().with_size_limit("t/", || SizeLimit { bytes_max: 100 * PAGE });
         bucket.put("t/a/1", vec![0; 90 * PAGE as usize].into()).await.unwrap();
-        let upload = bucket.claim_room(4 * PAGE, RoomPurpose::Addition).await.unwrap();
-        let refusal = bucket.claim_room(2 * PAGE, RoomPurpose::Addition).await.unwrap_err();
+        let upload = bucket.reserve_space(4 * PAGE, SpacePurpose::Addition).await.unwrap();
+        let refusal = bucket.reserve_space(2 * PAGE, SpacePurpose::Addition).await.unwrap_err();
         assert!(matches!(refusal, StorageError::NoRoom { needed_bytes: 8192, free_bytes: PAGE }), "{refusal}");
-        let merge = bucket.claim_room(6 * PAGE, RoomPurpose::Replacement).await.unwrap();
-        bucket.claim_room(1, RoomPurpose::Replacement).await.unwrap_err();
+        let merge = bucket.reserve_space(6 * PAGE, SpacePurpose::Replacement).await.unwrap();
+        bucket.reserve_space(1, SpacePurpose::Replacement).await.unwrap_err();
         drop((upload, merge));
-        drop(bucket.claim_room(10 * PAGE, RoomPurpose::Replacement).await.unwrap());
+        drop(bucket.reserve_space(10 * PAGE, SpacePurpose::Replacement).await.unwrap());
 
         bucket.clone().change_size_limit(SizeLimit::UNLIMITED);
-        drop(bucket.claim_room(1000 * PAGE, RoomPurpose::Addition).await.unwrap());
+        drop(bucket.reserve_space(1000 * PAGE, SpacePurpose::Addition).await.unwrap());
         assert_eq!(SizeLimit::reached_by(90 * PAGE).history_bytes(), 90 * PAGE);
     }
 }

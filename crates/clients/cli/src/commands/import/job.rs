@@ -12,10 +12,10 @@ use indicatif::ProgressBar;
 use prost::Message as _;
 use uuid::Uuid;
 
-use super::join::JointProfile;
+use super::cadence::{Arrival, sample_labels, step_of, steps};
+use super::join::MergedProfile;
 use super::plan::{Unit, windows};
 use super::progress_file::ProgressFile;
-use super::rhythm::{Arrival, sample_labels, step_of, steps};
 use super::source::{MeasuredStep, RANGE_MAX_MS, Source, has_step};
 
 /// Maximum number of time steps (intervals of length `--step`) that the import plans in one batch.
@@ -167,7 +167,7 @@ impl Job {
         range: [i64; 2],
         step: MeasuredStep,
     ) -> anyhow::Result<PushRequest> {
-        let mut joint = JointProfile::new(&ProfileType::parse(&process.profile_type)?);
+        let mut joint = MergedProfile::new(&ProfileType::parse(&process.profile_type)?);
         let merged = stream::iter(units).map(async |unit| anyhow::Ok((unit, self.source.merged(unit, range).await?)));
         let mut merged = merged.buffered(self.parallel);
         while let Some((unit, profile)) = merged.try_next().await? {

@@ -10,7 +10,7 @@ use prost::Message;
 /// A profile with one sample type, built by adding other profiles to it. Each string, mapping, function and location is
 /// stored once.
 #[derive(Debug, Default)]
-pub(super) struct JointProfile {
+pub(super) struct MergedProfile {
     profile: Profile,
     strings: HashMap<String, i64>,
     mappings: Ids,
@@ -32,7 +32,7 @@ impl Ids {
     }
 }
 
-impl JointProfile {
+impl MergedProfile {
     /// Creates an empty profile of type `kind`. The types of the profiles that are added later are ignored.
     pub(super) fn new(kind: &ProfileType) -> Self {
         let mut joint = Self::default();
@@ -128,8 +128,8 @@ mod tests {
 
     use super::*;
 
-    fn cpu() -> JointProfile {
-        JointProfile::new(&ProfileType::parse("process_cpu:cpu:nanoseconds:cpu:nanoseconds").unwrap())
+    fn cpu() -> MergedProfile {
+        MergedProfile::new(&ProfileType::parse("process_cpu:cpu:nanoseconds:cpu:nanoseconds").unwrap())
     }
 
     fn merged(folded: &str) -> Profile {

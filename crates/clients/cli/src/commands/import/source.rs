@@ -16,8 +16,8 @@ use flamelake_readings::report::AggregatedProfileReport;
 use prost::Message;
 use tokio::sync::Semaphore;
 
+use super::cadence::{Arrival, StepPushes};
 use super::plan::Unit;
-use super::rhythm::{Arrival, StepPushes};
 
 /// Maximum range of one request, which keeps it within a `max_query_length` of one day on the source server.
 pub(super) const RANGE_MAX_MS: i64 = 24 * 3600 * 1000;

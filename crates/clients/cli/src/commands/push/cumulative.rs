@@ -20,7 +20,7 @@ pub(super) type SeriesKey = BTreeMap<String, String>;
 /// What to do with the cumulative values of a profile file. The `usize` of a variant is the index of an earlier file in the list of files
 /// to push.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Treatment {
+pub(super) enum CumulativeHandling {
     /// The values are sent unchanged, because there is no earlier file to subtract.
     Whole,
     /// The values are not stored. They only serve as the baseline that is subtracted from the next file.
@@ -33,7 +33,10 @@ pub(super) enum Treatment {
 
 /// Decides how to handle the cumulative values of each file. `files` is the number of files, and the result is `None` for a file without
 /// such values. `load` reads a file by index. It may be called twice per file, so that only a few are in memory at a time.
-pub(super) fn plan(files: usize, load: impl Fn(usize) -> Option<(SeriesKey, Profile)>) -> Vec<Option<Treatment>> {
+pub(super) fn plan(
+    files: usize,
+    load: impl Fn(usize) -> Option<(SeriesKey, Profile)>,
+) -> Vec<Option<CumulativeHandling>> {
     let mut series: BTreeMap<_, Vec<(i64, i64, usize)>> = BTreeMap::new();
     for file in 0..files {
         let Some((key, profile)) = load(file).filter(|(_, profile)| !cumulative_types(profile).is_empty()) else {
@@ -55,8 +58,11 @@ pub(super) fn plan(files: usize, load: impl Fn(usize) -> Option<(SeriesKey, Prof
         let counters = order.iter().map(|file| load(*file).map(|(_, profile)| Counters::from_profile(&profile)));
         let previous = find_predecessors(counters.map(Option::unwrap_or_default));
         for (at, file) in order.iter().enumerate() {
-            treatments[*file] =
-                Some(if has_other_rates && at == 0 { Treatment::Baseline } else { choose(at, &previous, &order) });
+            treatments[*file] = Some(if has_other_rates && at == 0 {
+                CumulativeHandling::Baseline
+            } else {
+                choose(at, &previous, &order)
+            });
         }
     }
     treatments
@@ -78,22 +84,22 @@ fn find_predecessors(files: impl Iterator<Item = Counters>) -> Vec<Option<usize>
     found.collect()
 }
 
-fn choose(at: usize, previous: &[Option<usize>], order: &[usize]) -> Treatment {
+fn choose(at: usize, previous: &[Option<usize>], order: &[usize]) -> CumulativeHandling {
     if let Some(previous) = previous[at] {
-        return Treatment::Increase(order[previous]);
+        return CumulativeHandling::Increase(order[previous]);
     }
     if previous.iter().all(Option::is_none) {
-        return Treatment::Whole;
+        return CumulativeHandling::Whole;
     }
     // This file is the first of a new process. There are two cases:
     // - The preceding file is the last of its process: assume that the new process is a restart of that one.
     // - Otherwise, the two processes ran side by side, and the new one's start time is unknown. This file then only serves as the baseline
     //   to subtract from the next.
     let before = at.checked_sub(1).filter(|before| !previous[at..].contains(&Some(*before)));
-    before.map_or(Treatment::Baseline, |before| Treatment::Restart(order[before]))
+    before.map_or(CumulativeHandling::Baseline, |before| CumulativeHandling::Restart(order[before]))
 }
 
-impl Treatment {
+impl CumulativeHandling {
     /// The index of the earlier file whose profile must be passed to [`apply`](Self::apply), if one is needed.
     pub(super) fn earlier(self) -> Option<usize> {
         match self {
@@ -150,7 +156,7 @@ mod tests {
     use flamelake_testkit::ProfileBuilder;
     use prost::Message as _;
 
-    use super::Treatment::{Baseline, Increase, Restart, Whole};
+    use super::CumulativeHandling::{Baseline, Increase, Restart, Whole};
     use super::*;
 
     /// A test file: its pod, its timestamp, and the delay in each of two functions.
@@ -167,7 +173,7 @@ mod tests {
         (SeriesKey::from([("pod".to_owned(), pod.to_owned())]), Profile::decode(&bytes[..]).unwrap())
     }
 
-    fn planned(files: &[File]) -> Vec<Treatment> {
+    fn planned(files: &[File]) -> Vec<CumulativeHandling> {
         plan(files.len(), |file| Some(mutex(&files[file]))).into_iter().flatten().collect()
     }
 
@@ -191,8 +197,8 @@ mod tests {
     fn a_difference_lasts_from_one_file_to_the_next() {
         let earlier = mutex(&("a", 10, [5, 5])).1;
         let later = mutex(&("a", 25, [5, 9])).1;
-        let sent = |treatment: Treatment| {
-            let [one] = treatment.apply(&later, Some(&earlier)).unwrap().try_into().unwrap();
+        let sent = |handling: CumulativeHandling| {
+            let [one] = handling.apply(&later, Some(&earlier)).unwrap().try_into().unwrap();
             (one.time_nanos, one.duration_nanos, one.sample.iter().map(|sample| sample.value[1]).sum::<i64>())
         };
         assert_eq!((sent(Increase(0)), sent(Restart(0))), ((10, 15, 4), (10, 15, 14)));

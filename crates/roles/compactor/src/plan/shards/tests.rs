@@ -20,7 +20,7 @@ const LIMITS: MergePlanLimits = MergePlanLimits {
 struct Store {
     live: BTreeMap<Ulid, BlockMeta>,
     written: u128,
-    jobs_by_seat: [usize; 3],
+    jobs_by_compactor: [usize; 3],
 }
 
 impl Store {
@@ -54,7 +54,7 @@ impl Store {
     }
 
     fn run(&mut self, MergeTask { job, split_bits, lane, .. }: MergeTask) {
-        self.jobs_by_seat[lane % 3] += 1;
+        self.jobs_by_compactor[lane % 3] += 1;
         // The `unwrap` fails if two tasks share a block.
         let sources: Vec<BlockMeta> = job.blocks.iter().map(|block| self.live.remove(block).unwrap()).collect();
         assert!(sources.iter().all(|source| source.shard == sources[0].shard) && sources.len() <= LIMITS.blocks_max);
@@ -101,8 +101,8 @@ fn a_day_of_many_ingesters_ends_with_one_partition_per_service() {
         }
         store.settle(30);
         assert_eq!(store.counts(), (blocks, services), "{services} services of {bytes} bytes");
-        let jobs: usize = store.jobs_by_seat.iter().sum();
-        assert!(store.jobs_by_seat.iter().all(|own| own * 5 >= jobs), "{:?}", store.jobs_by_seat);
+        let jobs: usize = store.jobs_by_compactor.iter().sum();
+        assert!(store.jobs_by_compactor.iter().all(|own| own * 5 >= jobs), "{:?}", store.jobs_by_compactor);
     }
 }
 

@@ -8,9 +8,9 @@ use flamelake_model::TimestampNs;
 use flamelake_model::rows::OptionalSampleColumns;
 use flamelake_runtime::boxed;
 
-use super::ahead::{PartitionDataToRead, PrefetchedBuffers, SampleGranularity, TableRows, push, try_reserve};
 use super::cached_samples::group_by_run;
 use super::piece_cache::{CachedRows, PieceOrigin, entry_bytes};
+use super::prefetch::{PartitionDataToRead, PrefetchedBuffers, SampleGranularity, TableRows, push, try_reserve};
 use super::rollups::{SumSources, as_pieces, as_profiles};
 use super::samples::{Piece, column_names, pieces};
 use super::{BlockReader, ReadError};

@@ -29,7 +29,7 @@ const HOUR_NS: i64 = HOUR_MS * 1_000_000;
 
 /// Compares the profiles of one snapshot with those of the tenant that is being restored.
 #[derive(Debug)]
-pub(super) struct Census<'a> {
+pub(super) struct Reconciler<'a> {
     transfer: &'a Transfer<'a>,
     /// Temporary blocks with those rows of the destination tenant that are so far stored only in write-ahead logs.
     logged: Vec<LocatedBlock>,
@@ -51,7 +51,7 @@ pub(super) struct Window<'a> {
 #[error("the tenant's blocks kept changing while they were compared with the snapshot: run the command again")]
 pub(super) struct BlockMoved;
 
-impl<'a> Census<'a> {
+impl<'a> Reconciler<'a> {
     /// Prepares the comparison of a snapshot with the destination tenant. `damaged` lists blocks of that tenant that are known to be
     /// unreadable.
     pub(super) async fn new(transfer: &'a Transfer<'a>, damaged: BTreeSet<Ulid>) -> anyhow::Result<Self> {

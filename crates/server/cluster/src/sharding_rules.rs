@@ -24,7 +24,7 @@ const STATED_MAX: usize = 8192;
 /// The `IngesterShardingRule` entries that one distributor knows and publishes. Each states over how many ingesters a service is spread during
 /// a period. All times are in Unix seconds.
 #[derive(Debug, Default)]
-pub(crate) struct Spreads {
+pub(crate) struct ShardingRules {
     /// The entries that distributors have published in etcd, each with a number of ingesters for a service. Routing uses only published
     /// entries, so that all distributors agree.
     known: BTreeSet<IngesterShardingRule>,
@@ -33,22 +33,20 @@ pub(crate) struct Spreads {
     wanted: BTreeMap<u32, u32>,
 }
 
-impl Spreads {
+impl ShardingRules {
     /// Returns over how many ingesters the profiles with the timestamp `time_s` are spread. `key` is the routing hash of their tenant and
     /// service.
     pub(crate) fn shards(&self, key: u32, time_s: i64, now_s: i64) -> u32 {
         let at = if (time_s - now_s).abs() <= OWN_TIME_WITHIN_S { time_s } else { now_s };
-        let in_force = of_key(&self.known, key).filter(|spread| (spread.from_s..spread.until_s).contains(&at));
-        in_force.map(|spread| spread.shards).fold(1, u32::max)
+        let in_force = of_key(&self.known, key).filter(|rule| (rule.from_s..rule.until_s).contains(&at));
+        in_force.map(|rule| rule.shards).fold(1, u32::max)
     }
 
     /// Records that this distributor needs to spread a service over `shards` ingesters. `key` is the routing hash of the tenant and
     /// service. Returns true if the distributor must publish this number, because the published numbers are too low or expire soon.
     pub(crate) fn require(&mut self, key: u32, shards: u32, now_s: i64) -> bool {
-        let suffices = |spread: &IngesterShardingRule| {
-            spread.shards >= shards
-                && spread.from_s < now_s + OWN_TIME_WITHIN_S
-                && spread.until_s > now_s + PERIOD_S / 2
+        let suffices = |rule: &IngesterShardingRule| {
+            rule.shards >= shards && rule.from_s < now_s + OWN_TIME_WITHIN_S && rule.until_s > now_s + PERIOD_S / 2
         };
         let is_new = shards > 1 && !of_key(&self.known, key).chain(of_key(&self.own, key)).any(suffices);
         if is_new {
@@ -65,8 +63,8 @@ impl Spreads {
         now_s: i64,
     ) -> Vec<IngesterShardingRule> {
         self.known.extend(in_ring);
-        for spreads in [&mut self.known, &mut self.own] {
-            spreads.retain(|spread| spread.until_s + OWN_TIME_WITHIN_S > now_s);
+        for sharding_rules in [&mut self.known, &mut self.own] {
+            sharding_rules.retain(|rule| rule.until_s + OWN_TIME_WITHIN_S > now_s);
         }
         let from_s = now_s + LEAD_S;
         let until_s = (now_s.div_euclid(PERIOD_S) + 2) * PERIOD_S;
@@ -84,10 +82,10 @@ impl Spreads {
     }
 }
 
-fn of_key(spreads: &BTreeSet<IngesterShardingRule>, key: u32) -> impl Iterator<Item = &IngesterShardingRule> {
-    spreads
+fn of_key(sharding_rules: &BTreeSet<IngesterShardingRule>, key: u32) -> impl Iterator<Item = &IngesterShardingRule> {
+    sharding_rules
         .range(IngesterShardingRule { key, ..IngesterShardingRule::default() }..)
-        .take_while(move |spread| spread.key == key)
+        .take_while(move |rule| rule.key == key)
 }
 
 #[cfg(test)]
@@ -95,7 +93,7 @@ mod tests {
     use super::*;
 
     /// Runs a few rounds in which each distributor publishes its statements and reads those of the others.
-    fn settle(distributors: &mut [Spreads], now_s: i64) {
+    fn settle(distributors: &mut [ShardingRules], now_s: i64) {
         for _ in 0..3 {
             let ring = distributors.iter().flat_map(|one| one.own.clone()).collect();
             distributors.iter_mut().for_each(|one| drop(one.exchange(&ring, now_s)));
@@ -104,7 +102,7 @@ mod tests {
 
     #[test]
     fn a_repetition_is_routed_like_its_first_copy_while_the_number_rises_and_falls() {
-        let mut both = [Spreads::default(), Spreads::default()];
+        let mut both = [ShardingRules::default(), ShardingRules::default()];
         let mut first_copies = Vec::new();
         let mut statements = 0;
         for now_s in (0..6 * PERIOD_S).step_by(10) {
@@ -122,10 +120,10 @@ mod tests {
 
     #[test]
     fn a_statement_outlives_the_restart_of_every_distributor() {
-        let mut both = [Spreads::default(), Spreads::default()];
+        let mut both = [ShardingRules::default(), ShardingRules::default()];
         both[0].require(7, 4, 0);
         for restarted in [1, 0, 1] {
-            both[restarted] = Spreads::default();
+            both[restarted] = ShardingRules::default();
             settle(&mut both, 0);
         }
         assert_eq!(both.each_ref().map(|one| (one.shards(7, 60, 60), one.shards(8, 60, 60))), [(4, 1); 2]);

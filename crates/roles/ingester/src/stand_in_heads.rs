@@ -2,7 +2,7 @@
 //!
 //! Every acknowledged push is in a complete object in the bucket. A listing made after the query arrived therefore shows all rows that the
 //! result must contain, whether that ingester is dead, slow or suspended. Its log stays open for writes, and no blocks are committed. The
-//! rows are loaded into a *side head*, an in-memory store that is separate from this ingester's own rows. The next query continues reading
+//! rows are loaded into a *stand-in head*, an in-memory store that is separate from this ingester's own rows. The next query continues reading
 //! where the last one stopped.
 //!
 //! Meanwhile the unreachable ingester may write rows into blocks and delete their segments. The query would then miss these rows, because
@@ -31,19 +31,19 @@ use crate::shared::IngesterState;
 /// to load is tried again after the same time.
 const IDLE: Duration = Duration::from_secs(60);
 
-/// The in-memory copies of the rows of unreachable ingesters (side heads), by ingester name.
+/// The in-memory copies of the rows of unreachable ingesters (stand-in heads), by ingester name.
 #[derive(Debug, Default)]
-pub(crate) struct SideHeads(Mutex<BTreeMap<String, SideHeadState>>);
+pub(crate) struct StandInHeads(Mutex<BTreeMap<String, StandInHeadState>>);
 
 #[derive(Debug)]
-enum SideHeadState {
-    Head(Arc<SideHead>),
+enum StandInHeadState {
+    Head(Arc<StandInHead>),
     /// The log did not fit into memory. The value is the monotonic time of that attempt.
     TooLarge(Duration),
 }
 
 #[derive(Debug)]
-struct SideHead {
+struct StandInHead {
     shared: Arc<IngesterState>,
     /// How many times a query has begun to read the new segments of the unreachable ingester's log.
     passes_started: AtomicU64,
@@ -64,12 +64,12 @@ struct ReadProgress {
     is_too_large: bool,
 }
 
-impl SideHeads {
+impl StandInHeads {
     /// Returns the bytes of memory that hold rows of unreachable ingesters.
     fn used_bytes(&self) -> u64 {
-        let held = |side: &SideHeadState| match side {
-            SideHeadState::Head(side) => side.shared.head.memory.used_bytes(),
-            SideHeadState::TooLarge(_) => 0,
+        let held = |side: &StandInHeadState| match side {
+            StandInHeadState::Head(side) => side.shared.head.memory.used_bytes(),
+            StandInHeadState::TooLarge(_) => 0,
         };
         self.0.lock().values().map(held).sum()
     }
@@ -79,8 +79,8 @@ impl SideHeads {
     pub(crate) fn drop_idle(&self, now: Duration) {
         self.0.lock().retain(|_, side| {
             let since = match side {
-                SideHeadState::Head(side) => *side.queried_at.lock(),
-                SideHeadState::TooLarge(since) => *since,
+                StandInHeadState::Head(side) => *side.queried_at.lock(),
+                StandInHeadState::TooLarge(since) => *since,
             };
             now.saturating_sub(since) < IDLE
         });
@@ -91,7 +91,7 @@ impl SideHeads {
     fn drop_if_flushed(&self, missing: &str, request: &IngesterQuery) {
         let flushed = BTreeMap::from_iter(request.watermarks.iter().map(|mark| (mark.log.clone(), mark.through)));
         let mut heads = self.0.lock();
-        if let Some(SideHeadState::Head(side)) = heads.get(missing)
+        if let Some(StandInHeadState::Head(side)) = heads.get(missing)
             && side.shared.head.tenant(&request.tenant).is_some_and(|head| head.has_rows_in(&flushed))
         {
             heads.remove(missing);
@@ -103,21 +103,26 @@ impl SideHeads {
         missing: &str,
         now: Duration,
         open: impl FnOnce() -> Arc<IngesterState>,
-    ) -> Result<Arc<SideHead>, IngesterError> {
+    ) -> Result<Arc<StandInHead>, IngesterError> {
         let mut heads = self.0.lock();
         let side = heads.entry(missing.to_owned()).or_insert_with(|| {
             info!(ingester = missing, "answering queries for an unreachable ingester from its write-ahead log");
             let shared = open();
             let passes_started = AtomicU64::new(0);
             let progress = tokio::sync::Mutex::default();
-            SideHeadState::Head(Arc::new(SideHead { shared, passes_started, progress, queried_at: Mutex::default() }))
+            StandInHeadState::Head(Arc::new(StandInHead {
+                shared,
+                passes_started,
+                progress,
+                queried_at: Mutex::default(),
+            }))
         });
         match side {
-            SideHeadState::Head(side) => {
+            StandInHeadState::Head(side) => {
                 *side.queried_at.lock() = now;
                 Ok(Arc::clone(side))
             }
-            SideHeadState::TooLarge(_) => Err(IngesterError::LogTooLarge { ingester: missing.to_owned() }),
+            StandInHeadState::TooLarge(_) => Err(IngesterError::LogTooLarge { ingester: missing.to_owned() }),
         }
     }
 
@@ -155,7 +160,12 @@ impl SideHeads {
     ///
     /// Returns `false` if `side` must be discarded, because it has rows of a log that has been deleted since. The catalog may no longer
     /// record that those rows are in blocks, so a query would count them twice.
-    async fn catch_up(&self, side: &SideHead, logs: &Arc<dyn LogStore>, missing: &str) -> Result<bool, IngesterError> {
+    async fn catch_up(
+        &self,
+        side: &StandInHead,
+        logs: &Arc<dyn LogStore>,
+        missing: &str,
+    ) -> Result<bool, IngesterError> {
         // Note how many reads of the log have started so far, before waiting for the lock. If another query starts a read while this call
         // waits, this call can use its result.
         let passes_started = side.passes_started.load(Ordering::Acquire);
@@ -190,7 +200,7 @@ impl SideHeads {
     /// Reads the new segments of one log. Progress is saved after each segment, so it survives a cancelled query.
     async fn read_epoch(
         &self,
-        side: &SideHead,
+        side: &StandInHead,
         epoch: &ReplayableLogHandle,
         progress: &mut ReadProgress,
         missing: &str,
@@ -215,7 +225,7 @@ impl SideHeads {
                     ingester = missing,
                     "an unreachable ingester's recent profiles cannot be queried, because its write-ahead log is too large for this process's memory. Restart that ingester, or wait until another ingester takes over its log"
                 );
-                self.0.lock().insert(missing.to_owned(), SideHeadState::TooLarge(side.shared.clock.monotonic()));
+                self.0.lock().insert(missing.to_owned(), StandInHeadState::TooLarge(side.shared.clock.monotonic()));
                 return Err(IngesterError::LogTooLarge { ingester: missing.to_owned() });
             }
         }

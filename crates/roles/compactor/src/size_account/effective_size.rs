@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// The configured size, and a larger one that still applies in its place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct SizeInForce {
+pub(crate) struct EffectiveSize {
     configured_bytes: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     earlier: Option<EarlierSize>,
@@ -20,7 +20,7 @@ struct EarlierSize {
     waited_ms: u64,
 }
 
-impl SizeInForce {
+impl EffectiveSize {
     /// Returns a size that applies at once.
     pub(super) fn new(configured: SizeLimit) -> Self {
         Self { configured_bytes: configured.bytes_max, earlier: None }
@@ -89,7 +89,7 @@ mod tests {
         fn a_size_applies_after_the_grace_period_and_never_sooner(
             runs in prop::collection::vec((1_u64..6, 1_usize..70), 1..12),
         ) {
-            let mut size = SizeInForce::new(SizeLimit { bytes_max: runs[0].0 });
+            let mut size = EffectiveSize::new(SizeLimit { bytes_max: runs[0].0 });
             let mut hours = Vec::new();
             for (bytes_max, length) in runs {
                 size = size.change_to(SizeLimit { bytes_max });

@@ -15,14 +15,14 @@ use crate::size_account::CatalogFailures;
 
 /// The catalogs of all tenants, and the size of what the server stores for good.
 #[derive(Debug)]
-pub(super) struct Census {
+pub(super) struct StorageInventory {
     /// The catalogs that can be read.
     pub(super) states: BTreeMap<TenantId, Arc<CatalogState>>,
     /// The size of all files, except the blocks that are being written or have been replaced.
     pub(super) lasting_bytes: u64,
 }
 
-impl Census {
+impl StorageInventory {
     /// Lists the blocks of all tenants in the order in which they make room.
     pub(super) fn line_up_blocks(&self, limit: SizeLimit) -> Vec<Candidate> {
         let mut candidates = Vec::new();
@@ -40,7 +40,10 @@ impl Census {
 }
 
 impl Compactor {
-    pub(super) async fn take_census(&self, failures: &mut CatalogFailures) -> Result<Census, CatalogError> {
+    pub(super) async fn take_inventory(
+        &self,
+        failures: &mut CatalogFailures,
+    ) -> Result<StorageInventory, CatalogError> {
         let states = self.load_catalogs(failures).await?;
         // The folders are measured second, so that each live block is complete.
         let sizes = self.deps.bucket.measure_folders().await?;
@@ -59,7 +62,7 @@ impl Compactor {
                 lasting_bytes += bytes;
             }
         }
-        Ok(Census { states, lasting_bytes })
+        Ok(StorageInventory { states, lasting_bytes })
     }
 
     /// Loads the catalog of each tenant. A tenant whose catalog fails again and again is left out, so it keeps its blocks.

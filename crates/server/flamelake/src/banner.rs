@@ -15,7 +15,7 @@ use crate::ports::ListenAddresses;
 const HOW_TO_OPEN: &str = "to admit other machines, set --server.http-listen-address=:: and --auth.tokens-file";
 
 /// Prints who can reach the server, and where to view and to push profiles. It warns if the port is unprotected. With JSON logs, it only logs.
-pub(crate) fn greet(settings: &ServerSettings, listening: &ListenAddresses, took: Duration) {
+pub(crate) fn print_banner(settings: &ServerSettings, listening: &ListenAddresses, took: Duration) {
     warn_if_open(settings, listening.public);
     let scheme = if listening.has_tls { "https" } else { "http" };
     let url = format!("{scheme}://{}", reachable(listening.public));

@@ -131,7 +131,7 @@ impl Entry {
 
 /// The schedule of all tenants that this compactor is responsible for. Every `now` is a time on the monotonic clock.
 #[derive(Debug)]
-pub(crate) struct Agenda {
+pub(crate) struct Schedule {
     poll_step: Duration,
     cleanup_step: Duration,
     lives: TenantLives,
@@ -139,7 +139,7 @@ pub(crate) struct Agenda {
     allowed_format: Mutex<u32>,
 }
 
-impl Agenda {
+impl Schedule {
     pub(crate) fn new(config: &CompactorConfig, lives: TenantLives) -> Self {
         Self {
             poll_step: config.compaction_interval.min(config.cleanup_interval).min(POLL_STEP_MAX),

@@ -31,19 +31,20 @@ pub(crate) struct AccessTracker {
 }
 
 impl AccessTracker {
-    pub(crate) fn note(&mut self, visit: AccessAttempt<'_>, now_ms: i64) {
+    pub(crate) fn note(&mut self, attempt: AccessAttempt<'_>, now_ms: i64) {
         let shorten = |text: &str| text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned();
-        if let Some(reason) = visit.refusal {
-            let [token, address, tenant, reason] = [visit.token, &visit.address, visit.tenant, reason].map(shorten);
+        if let Some(reason) = attempt.refusal {
+            let [token, address, tenant, reason] =
+                [attempt.token, &attempt.address, attempt.tenant, reason].map(shorten);
             self.add(AccessDenialTally {
                 sender: AccessDenialKey { token, address, tenant, reason },
                 last_at_ms: now_ms,
                 requests: 1,
             });
-        } else if let Some(last) = self.uses.get_mut(visit.sha256) {
-            *last = (now_ms, visit.address);
-        } else if !visit.sha256.is_empty() && self.uses.len() < USES_MAX {
-            self.uses.insert(visit.sha256.to_owned(), (now_ms, visit.address));
+        } else if let Some(last) = self.uses.get_mut(attempt.sha256) {
+            *last = (now_ms, attempt.address);
+        } else if !attempt.sha256.is_empty() && self.uses.len() < USES_MAX {
+            self.uses.insert(attempt.sha256.to_owned(), (now_ms, attempt.address));
         }
     }
 

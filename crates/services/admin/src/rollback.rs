@@ -45,7 +45,7 @@ impl TenantsAndTokensRollback<'_> {
         for (name, now) in &self.now.records.tenants {
             let Some(TenantLife { tenant, number }) = TenantLife::parse(name) else { continue };
             let record = if name == tenant.as_str() {
-                self.rewind_tenant(&tenant, now, &mut notes)
+                self.roll_back_tenant(&tenant, now, &mut notes)
             } else {
                 // A record with a key such as `acme@0` describes an erased tenant whose name was later reused. If the restore brings that
                 // tenant back, leave the record out. Otherwise the restored tenant would be mistaken for the newer tenant with the same
@@ -56,7 +56,7 @@ impl TenantsAndTokensRollback<'_> {
             };
             records.tenants.extend(record.map(|record| (name.clone(), record)));
         }
-        self.rewind_tokens(&mut records, &mut notes)?;
+        self.roll_back_tokens(&mut records, &mut notes)?;
         Ok(RollbackOutcome { tenants_and_tokens: TenantsAndTokensSnapshot::from_records(records), notes })
     }
 
@@ -65,7 +65,7 @@ impl TenantsAndTokensRollback<'_> {
     }
 
     /// Returns the record that the tenant must have after the restore, or `None` if the snapshot's record stays unchanged.
-    fn rewind_tenant(self, tenant: &TenantId, now: &TenantRecord, notes: &mut Vec<String>) -> Option<TenantRecord> {
+    fn roll_back_tenant(self, tenant: &TenantId, now: &TenantRecord, notes: &mut Vec<String>) -> Option<TenantRecord> {
         let then = self.then.tenant_settings(tenant).0;
         if self.is_undone(tenant) {
             if now.life != then.life || now.state.max(then.state) >= TenantState::Removing {
@@ -111,7 +111,7 @@ impl TenantsAndTokensRollback<'_> {
         (state != then.state).then_some(TenantRecord { state, removal: None, ..then })
     }
 
-    fn rewind_tokens(self, records: &mut Records, notes: &mut Vec<String>) -> Result<(), StatusError> {
+    fn roll_back_tokens(self, records: &mut Records, notes: &mut Vec<String>) -> Result<(), StatusError> {
         let mut unknown = self.undone_tokens.clone();
         for (key, token) in &mut records.tokens {
             let Some(then) = token.take() else { continue };
