@@ -103,7 +103,7 @@ impl GoldenScenarios {
             fs::create_dir(&to)?;
             fs::write(to.join("pushes.jsonl"), pushes(&from.join("pushes.jsonl"))?)?;
             let mut kept = String::new();
-            let own = Vec::from_iter(exclusions(WRONG).filter(|exclusion| exclusion.scenario == scenario.as_str()));
+            let own: Vec<_> = exclusions(WRONG).filter(|exclusion| exclusion.scenario == scenario.as_str()).collect();
             for row in fs::read_to_string(from.join("queries.jsonl"))?.lines() {
                 let query = if own.is_empty() { String::new() } else { query_text(row)? };
                 if !own.iter().any(|exclusion| exclusion.matches(&query)) {

@@ -112,7 +112,8 @@ impl PushLedger {
             if self.stop.load(Ordering::Relaxed) {
                 return;
             }
-            let names = Vec::from_iter(self.namespaces.iter().map(|namespace| format!("c{number}_{k:06}{namespace}")));
+            let names: Vec<_> =
+                self.namespaces.iter().map(|namespace| format!("c{number}_{k:06}{namespace}")).collect();
             let time_ns = start_ns + (k % 500) * 1_000_000_000 + number as i64 * 1_000_000 + k;
             let service = format!("svc{}", number % 3);
             let pod = format!("p{number}");

@@ -52,7 +52,7 @@ fn find_by_path(root: &Path, folder: &Path, file: &str) -> Vec<PathBuf> {
     // Remove version suffixes such as `@v1.2.3` from the path. Go adds them to module folders when it builds with `-trimpath`, but the
     // checkout does not have them.
     let parts = split_path(file).map(|part| part.split_once("@v").map_or(part, |(folder, _)| folder));
-    let parts = Vec::from_iter(parts.filter(|part| !part.is_empty()));
+    let parts: Vec<_> = parts.filter(|part| !part.is_empty()).collect();
     let paths = (0..parts.len()).flat_map(|start| {
         let end = parts[start..].join("/");
         folder.ancestors().take_while(|above| above.starts_with(root)).map(move |above| above.join(&end))
@@ -80,9 +80,9 @@ fn find_in_modules(cache: &Path, file: &str) -> Option<PathBuf> {
     let (module, rest) = file.rsplit_once("/pkg/mod/").map_or(file, |(_, inside)| inside).split_once("@v")?;
     let escape =
         |it: char| if it.is_ascii_uppercase() { format!("!{}", it.to_ascii_lowercase()) } else { it.to_string() };
-    let inside = format!("{}@v{rest}", String::from_iter(module.chars().map(escape)));
+    let inside = format!("{}@v{rest}", module.chars().map(escape).collect::<String>());
     let cache = cache.canonicalize().ok()?;
-    let path = cache.join(PathBuf::from_iter(split_path(&inside))).canonicalize().ok()?;
+    let path = cache.join(split_path(&inside).collect::<PathBuf>()).canonicalize().ok()?;
     (path.starts_with(&cache) && path.extension()? == "go" && path.is_file()).then_some(path)
 }
 

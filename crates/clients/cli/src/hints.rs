@@ -23,12 +23,16 @@ pub(crate) fn note_lines(report: &AggregatedProfileReport, with_rows_left_out: b
 
 /// Writes the lines of [`note_lines`] to standard error.
 pub(crate) fn show_notes(report: &AggregatedProfileReport, with_rows_left_out: bool) {
-    note_lines(report, with_rows_left_out).iter().for_each(|line| print_to_stderr(line));
+    for line in &note_lines(report, with_rows_left_out) {
+        print_to_stderr(line);
+    }
 }
 
 /// Prints the warnings about shortened time ranges and missing data that the server's responses have carried so far.
 pub(crate) fn show_warnings(client: &Client) {
-    client.warnings().iter().for_each(|text| print_to_stderr(&format!("note: {text}")));
+    for text in &client.warnings() {
+        print_to_stderr(&format!("note: {text}"));
+    }
 }
 
 /// Creates a [`QueryClient`], and prints a warning if the start of `range` was cut off because it is older than the server allows. Usually

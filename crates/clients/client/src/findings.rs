@@ -51,7 +51,7 @@ pub fn web_ui_url_parameters(finding: &Finding) -> [UrlParameter<'_>; 3] {
 /// tenants.
 pub fn web_ui_tenant_parameters<'a>(asked: Option<&'a str>, owner: &'a str) -> Vec<UrlParameter<'a>> {
     match owner {
-        "" => Vec::from_iter(asked.map(|asked| ("tenant", asked))),
+        "" => asked.map(|asked| ("tenant", asked)).into_iter().collect::<Vec<_>>(),
         owner => vec![("tenant", owner), ("among", asked.unwrap_or("~*"))],
     }
 }

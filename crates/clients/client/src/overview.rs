@@ -88,7 +88,7 @@ pub fn shell_command_for_query(query: &ProfileQueryDescription) -> String {
     words.extend(
         flags.into_iter().filter(|(_, value)| !value.is_empty()).flat_map(|(flag, value)| [flag, value.as_str()]),
     );
-    Vec::from_iter(words.into_iter().map(quote_for_shell)).join(" ")
+    words.into_iter().map(quote_for_shell).collect::<Vec<_>>().join(" ")
 }
 
 /// Formats the reason for an empty result, with a command for each suggested alternative. `escape` is applied to
@@ -98,7 +98,7 @@ pub fn format_reason_for_empty_result(reason: &EmptyResultReason, escape: impl F
         .steps
         .iter()
         .map(|step| format!("\n  {}: {}", escape(&step.text), escape(&shell_command_for_query(&step.to))));
-    escape(&reason.text) + &String::from_iter(steps)
+    escape(&reason.text) + &steps.into_iter().collect::<String>()
 }
 
 /// Whether a selector filters by trace ID or span ID. These filters apply to samples, so such a query can count profiles and still find no

@@ -62,7 +62,7 @@ impl ProfileReportRequest {
 
     /// Encodes the body of the POST request.
     pub(crate) fn form(&self) -> String {
-        let stacks = Vec::from_iter((!self.stacks.is_empty()).then(|| self.stacks.clone()));
+        let stacks: Vec<_> = (!self.stacks.is_empty()).then(|| self.stacks.clone()).into_iter().collect();
         to_urlencoded_form(&ProfileReportParameters {
             query: format!("{}{}", self.profile_type, self.selector),
             from: format_time(self.range[0]),

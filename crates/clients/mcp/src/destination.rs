@@ -30,21 +30,22 @@ fn tool_of(to: &ProfileQueryDescription) -> &'static str {
 /// Formats a suggestion from the server as the text of an MCP tool call, `tool(name: value; …)`. The call shows the profiles that `to`
 /// selects.
 pub(crate) fn write_call(to: &ProfileQueryDescription) -> String {
-    let arguments = Vec::from_iter(list_arguments(to).map(|(name, value)| format!("{name}: {value}")));
+    let arguments: Vec<_> = list_arguments(to).map(|(name, value)| format!("{name}: {value}")).collect();
     format!("{}({})", tool_of(to), arguments.join("; "))
 }
 
 /// Formats a suggestion from the server as an MCP tool call in JSON, for the answer's structured content. The call shows the profiles that
 /// `to` selects.
 pub(crate) fn call_json(to: &ProfileQueryDescription) -> Value {
-    let arguments = Map::from_iter(list_arguments(to).map(|(name, value)| (name.to_owned(), Value::String(value))));
+    let arguments: Map<_, _> =
+        list_arguments(to).map(|(name, value)| (name.to_owned(), Value::String(value))).collect();
     json!({ "tool": tool_of(to), "arguments": arguments })
 }
 
 /// Formats the reason for an empty result, with a tool call for each suggested alternative.
 pub(crate) fn write_reason(found: &EmptyResultReason) -> String {
     let steps = found.steps.iter().map(|step| format!("\n{}: {}", escape(&step.text), write_call(&step.to)));
-    write_advice(&found.text) + &String::from_iter(steps)
+    write_advice(&found.text) + &steps.into_iter().collect::<String>()
 }
 
 /// Prepares advice from the server for the answer of a tool. It removes the backticks that mark code, and escapes the remaining text.

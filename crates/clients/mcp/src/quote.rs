@@ -55,11 +55,11 @@ pub(crate) fn candidate_names(text: &str) -> Vec<String> {
         found.extend([text.to_owned(), unescape(text)]);
     }
     let mut unique: Vec<String> = Vec::new();
-    found.into_iter().for_each(|text| {
+    for text in found {
         if !unique.contains(&text) {
             unique.push(text)
         }
-    });
+    }
     unique
 }
 

@@ -80,7 +80,9 @@ pub(crate) fn write_notes(page: &mut Page, report: &AggregatedProfileReport, sit
         "partial_coverage" => site.is_continuous,
         _ => true,
     };
-    report.notes.iter().filter(|note| is_relevant(&note.kind)).for_each(|note| page.notes(std::slice::from_ref(note)));
+    for note in report.notes.iter().filter(|note| is_relevant(&note.kind)) {
+        page.notes(std::slice::from_ref(note));
+    }
 }
 
 #[cfg(test)]

@@ -153,7 +153,8 @@ pub(crate) async fn explain_empty(profiles: &Profiles, context: &Context) -> Too
         format!("services with profiles in this range: {}", names.join(", "))
     };
     let cut = context.client.shortened_range_warning().map_or_else(String::new, |cut| format!(" ({cut})"));
-    let wanted = Vec::from_iter(service_of(profiles.selector.trim_start_matches('{').trim_end_matches('}')));
+    let wanted: Vec<_> =
+        service_of(profiles.selector.trim_start_matches('{').trim_end_matches('}')).into_iter().collect();
     let refused = context.client.fetch_refused_pushes().await.describe_unstored_profiles(&wanted, quote);
     let refused = refused.map_or_else(String::new, |text| format!("\n{text}"));
     let selector = escape(&profiles.selector);

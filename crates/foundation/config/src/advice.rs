@@ -72,7 +72,7 @@ fn find_mistyped<'a>(unknown: &str, names: &'a KeysByName) -> Option<&'a str> {
     let unknown = flatten(unknown);
     let edits_max = TYPO_EDITS_MAX.min(unknown.len() / CHARS_PER_EDIT_MIN);
     let of_similar_length = names.keys().filter(|name| name.len().abs_diff(unknown.len()) <= edits_max);
-    let edits = Vec::from_iter(of_similar_length.map(|name| (strsim::osa_distance(&unknown, &flatten(name)), name)));
+    let edits: Vec<_> = of_similar_length.map(|name| (strsim::osa_distance(&unknown, &flatten(name)), name)).collect();
     let fewest = edits.iter().map(|(count, _)| *count).min().filter(|count| *count <= edits_max)?;
     choose_unambiguous(edits.into_iter().filter(|(count, _)| *count == fewest).map(|(_, name)| name), names)
 }
@@ -87,7 +87,7 @@ fn find_misplaced<'a>(unknown: &str, names: &'a KeysByName) -> Option<&'a str> {
 
 /// Returns the first of `candidates`, if all of them are names of one key.
 fn choose_unambiguous<'a>(candidates: impl Iterator<Item = &'a String>, names: &KeysByName) -> Option<&'a str> {
-    let candidates = Vec::from_iter(candidates);
-    let keys = BTreeSet::from_iter(candidates.iter().map(|name| names[*name]));
+    let candidates: Vec<_> = candidates.into_iter().collect();
+    let keys: BTreeSet<_> = candidates.iter().map(|name| names[*name]).collect();
     candidates.first().filter(|_| keys.len() == 1).map(|name| name.as_str())
 }

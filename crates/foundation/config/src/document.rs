@@ -81,10 +81,10 @@ impl Node {
             Self::Nothing => "null".to_owned(),
             Self::Scalar { value: Value::String(text), .. } => quote(text),
             Self::Scalar { written, .. } => written.clone(),
-            Self::List(items) => format!("[{}]", Vec::from_iter(items.iter().map(Self::to_line)).join(",")),
+            Self::List(items) => format!("[{}]", items.iter().map(Self::to_line).collect::<Vec<_>>().join(",")),
             Self::Map(entries) => {
                 let entries = entries.iter().map(|(key, node)| format!("{}:{}", quote(key), node.to_line()));
-                format!("{{{}}}", Vec::from_iter(entries).join(","))
+                format!("{{{}}}", entries.into_iter().collect::<Vec<_>>().join(","))
             }
         }
     }
@@ -94,10 +94,16 @@ impl Node {
         match self {
             Self::Nothing => {}
             Self::Scalar { written, value } => *value = Value::from(written.as_str()),
-            Self::List(items) => items.iter_mut().for_each(|item| item.make_scalars_text(number_keys)),
+            Self::List(items) => {
+                for item in items.iter_mut() {
+                    item.make_scalars_text(number_keys);
+                }
+            }
             Self::Map(entries) => {
                 let of_text = entries.iter_mut().filter(|(key, _)| !number_keys.contains(&key.as_str()));
-                of_text.for_each(|(_, node)| node.make_scalars_text(number_keys));
+                for (_, node) in of_text {
+                    node.make_scalars_text(number_keys);
+                }
             }
         }
     }
@@ -109,7 +115,9 @@ impl Node {
             Self::List(items) => return items.iter_mut().try_for_each(|item| item.merge(merged)),
             Self::Map(entries) => entries,
         };
-        entries.iter_mut().try_for_each(|(_, node)| node.merge(merged))?;
+        for (_, node) in entries.iter_mut() {
+            node.merge(merged)?;
+        }
         let Some(at) = entries.iter().position(|(key, _)| key == MERGE_KEY) else { return Ok(()) };
         let sources = match entries.remove(at).1 {
             Self::List(sources) => sources,

@@ -112,7 +112,7 @@ impl LimitsFile {
     }
 
     fn combine_patterns(&self, name: &str) -> Arc<Limits> {
-        let matching = Vec::from_iter((0..self.patterns.len()).filter(|at| self.patterns[*at].0.matches(name)));
+        let matching: Vec<_> = (0..self.patterns.len()).filter(|at| self.patterns[*at].0.matches(name)).collect();
         match matching[..] {
             [] => return Arc::clone(&self.defaults),
             [only] => return Arc::clone(&self.patterns[only].1.limits),
@@ -141,7 +141,9 @@ impl Line {
 
     fn apply_to(&self, below: &Limits) -> Limits {
         let mut limits = below.clone();
-        self.given.iter().for_each(|field| limits.copy_field(&self.limits, field));
+        for field in &self.given {
+            limits.copy_field(&self.limits, field);
+        }
         limits
     }
 }

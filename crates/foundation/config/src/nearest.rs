@@ -9,7 +9,7 @@ const COMPARED_CHARS_MAX: usize = 64;
 /// The candidate that is most similar to `word`. `None` if no candidate is close enough. The time grows no faster than the total length of
 /// the candidates.
 pub fn find_most_similar<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let mut candidates = Vec::from_iter(candidates);
+    let mut candidates: Vec<_> = candidates.into_iter().collect();
     if candidates.len() > COMPARED_MAX {
         let counts = count_bytes(word);
         candidates.sort_by_cached_key(|candidate| count_differences(&counts, candidate));
@@ -22,7 +22,9 @@ pub fn find_most_similar<'a>(word: &str, candidates: impl IntoIterator<Item = &'
 
 fn count_bytes(text: &str) -> [u32; 256] {
     let mut counts = [0; 256];
-    text.bytes().for_each(|byte| counts[usize::from(byte)] += 1);
+    for byte in text.bytes() {
+        counts[usize::from(byte)] += 1;
+    }
     counts
 }
 
@@ -70,7 +72,7 @@ mod tests {
     #[test]
     fn a_typo_is_found_among_many_long_values() {
         let statement = |table: &str| format!("SELECT {} FROM {table} WHERE größe > 1", "id, name, ".repeat(40));
-        let values = Vec::from_iter((0..5000).map(|number| statement(&format!("orders_{number}"))));
+        let values: Vec<_> = (0..5000).map(|number| statement(&format!("orders_{number}"))).collect();
         let find = |word: &str| find_most_similar(word, values.iter().map(String::as_str));
         assert_eq!(find(&statement("ordres_4711")), Some(&*values[4711]));
         assert_eq!(find(&"x".repeat(100_000)), None);

@@ -100,7 +100,7 @@ impl TenantLimits {
             return Ok(false);
         }
         state.of_file = LimitsFile::parse(&text, &path.display().to_string(), &self.defaults)?;
-        for tenant in Vec::from_iter(state.overrides.keys().chain(state.of_file.list_named_tenants()).cloned()) {
+        for tenant in state.overrides.keys().chain(state.of_file.list_named_tenants()).cloned().collect::<Vec<_>>() {
             state.combine(&tenant);
         }
         state.content = Some(text);
@@ -200,7 +200,7 @@ impl TenantLimits {
     pub fn list_warnings(&self) -> Vec<String> {
         let lines = self.list_overrides_and_patterns();
         let all = lines.iter().map(|(_, limits)| limits).chain([&self.defaults]);
-        let labels = BTreeSet::from_iter(all.map(|limits| limits.tenant_from_label.as_str()));
+        let labels: BTreeSet<_> = all.map(|limits| limits.tenant_from_label.as_str()).collect();
         let mut warnings = self.warn_of_tenant_names();
         warnings.extend(labels.into_iter().filter_map(Limits::warn_of_tenant_label));
         warnings

@@ -7,7 +7,7 @@ use std::path::Path;
 /// instead.
 pub fn read_text(path: &Path) -> Result<String> {
     let text = decode(&std::fs::read(path)?)?;
-    Ok(Vec::from_iter(text.split("\r\n").map(|part| part.replace('\r', "\n"))).join("\r\n"))
+    Ok(text.split("\r\n").map(|part| part.replace('\r', "\n")).collect::<Vec<_>>().join("\r\n"))
 }
 
 /// Removes the blank lines around a secret that was read from a file, and the final line break that editors add. Spaces on the lines of the

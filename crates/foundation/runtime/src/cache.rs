@@ -165,7 +165,7 @@ impl<K: Ord + Clone, V: CacheValue + ?Sized> Cache<K, V> {
 
     /// Removes values, even those that a query holds.
     pub fn remove_where(&mut self, is_removed: impl Fn(&K) -> bool) {
-        for key in Vec::from_iter(self.entries.keys().filter(|key| is_removed(key)).cloned()) {
+        for key in self.entries.keys().filter(|key| is_removed(key)).cloned().collect::<Vec<_>>() {
             self.remove(&key);
         }
     }
@@ -276,7 +276,9 @@ mod tests {
         }
 
         fn visit_shared_parts(&self, visit: &mut dyn FnMut(SharedPart)) {
-            self.0.iter().for_each(|part| visit(SharedPart::new(part, 10)));
+            for part in &self.0 {
+                visit(SharedPart::new(part, 10));
+            }
         }
     }
 

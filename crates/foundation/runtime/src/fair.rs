@@ -255,7 +255,9 @@ impl<K: FairnessKey> Inner<K> {
         }
         self.all_taken += 1;
         if self.all_taken.is_multiple_of(DECAY_EVERY) {
-            self.taken.values_mut().for_each(|taken| *taken /= 2);
+            for taken in self.taken.values_mut() {
+                *taken /= 2;
+            }
             self.taken.retain(|_, taken| *taken > 0);
         }
     }
@@ -427,7 +429,11 @@ mod tests {
     #[test]
     fn who_had_less_goes_first_and_old_turns_are_forgotten() {
         let turns = FairSemaphore::new(1);
-        let take = |key: char, times: u64| (0..times).for_each(|_| drop(poll(&mut Box::pin(turns.acquire(&key)))));
+        let take = |key: char, times: u64| {
+            for _ in 0..times {
+                drop(poll(&mut Box::pin(turns.acquire(&key))));
+            }
+        };
         let first = || {
             let running = turns.try_acquire().unwrap();
             let mut a = Box::pin(turns.acquire(&'a'));
@@ -468,11 +474,14 @@ mod tests {
         let running = turns.try_acquire().unwrap();
         let large = JobId::unique();
         let served = Mutex::new(String::new());
-        let mut waiting = Vec::from_iter("LLLLst".chars().map(|name| {
-            let served = &served;
-            let part = turns.run_with_permit('a', async move { served.lock().push(name) });
-            if name == 'L' { part.part_of(large) } else { part }
-        }));
+        let mut waiting: Vec<_> = "LLLLst"
+            .chars()
+            .map(|name| {
+                let served = &served;
+                let part = turns.run_with_permit('a', async move { served.lock().push(name) });
+                if name == 'L' { part.part_of(large) } else { part }
+            })
+            .collect();
         waiting.retain_mut(|part| poll(part).is_pending());
         drop(running);
         for _ in 0..waiting.len() {
@@ -515,7 +524,9 @@ mod tests {
         let before = stretches.load(Ordering::Relaxed);
         let done = tokio::spawn(task('b', 10)).await.unwrap();
         assert!(done - before <= 14, "10 stretches took until {} others were done", done - before);
-        flood.into_iter().for_each(|large| large.abort());
+        for large in flood {
+            large.abort();
+        }
     }
 
     #[tokio::test]

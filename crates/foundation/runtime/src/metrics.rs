@@ -90,7 +90,9 @@ pub fn exponential_buckets(first: f64, factor: f64, count: usize) -> Vec<f64> {
 
 /// Initialises the counter to 0 for each of these values of its only label, so that Prometheus sees the first event as an increase.
 pub fn init_counters_to_zero(counters: &IntCounterVec, label_values: &[&str]) {
-    label_values.iter().for_each(|value| drop(counters.with_label_values(&[value])));
+    for value in label_values {
+        drop(counters.with_label_values(&[value]));
+    }
 }
 
 #[cfg(test)]

@@ -74,7 +74,11 @@ fn put_graph(FlameGraph { names, levels, total, max_self }: &FlameGraph, bytes: 
     let mut packed = Vec::new();
     for Level { values } in levels {
         packed.clear();
-        VarintWriter::append(&mut packed, |out| values.iter().for_each(|value| out.put_branchless(*value as u64)));
+        VarintWriter::append(&mut packed, |out| {
+            for value in values {
+                out.put_branchless(*value as u64);
+            }
+        });
         if packed.is_empty() {
             put_header(2, 0, bytes);
             continue;

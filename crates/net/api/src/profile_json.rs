@@ -155,7 +155,7 @@ mod tests {
     fn every_field_is_written_as_the_generated_code_writes_it() {
         let full = json!({
             "sampleType": [{"type": 1, "unit": 2}, {}], "periodType": {}, "period": 7, "comment": [0, -1], "defaultSampleType": 3,
-            "sample": [{"locationId": Vec::from_iter((0..100_010).chain(0..100_010)), "value": [i64::MIN, 0]},
+            "sample": [{"locationId": (0..100_010).chain(0..100_010).collect::<Vec<_>>(), "value": [i64::MIN, 0]},
                        {"label": [{"key": 1, "str": 2, "num": -3, "numUnit": 4}]}, {}],
             "mapping": [{"id": 1, "memoryStart": u64::MAX, "memoryLimit": 3, "fileOffset": 4, "filename": 5, "buildId": 6,
                          "hasFunctions": true, "hasLineNumbers": true}, {"hasFilenames": true}, {"hasInlineFrames": true}],

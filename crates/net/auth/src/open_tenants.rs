@@ -124,7 +124,7 @@ impl OpenTenants {
         if !tenants.is_empty() {
             return Ok(());
         }
-        let patterns = Vec::from_iter(self.patterns.iter().map(ToString::to_string)).join("|");
+        let patterns = self.patterns.iter().map(ToString::to_string).collect::<Vec<_>>().join("|");
         let warning = self.patterns.iter().find_map(NamePattern::warn_of_regex);
         let advice = warning.as_deref().unwrap_or("check the pattern, or push a profile");
         let why = format!("none of the tenants that you may query matches {patterns} and has profiles: {advice}");

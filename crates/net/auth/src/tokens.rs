@@ -523,7 +523,8 @@ mod tests {
         let tokens = TokensFile::open(file.path()).unwrap();
         let erased = TenantId::parse("ns-acme").unwrap();
         let former = tokens.list_lines_for(&erased);
-        let list_lost = |line: &str| Vec::from_iter(former.iter().find(|it| it.0 == line).map(|_| erased.clone()));
+        let list_lost =
+            |line: &str| former.iter().find(|it| it.0 == line).map(|_| erased.clone()).into_iter().collect::<Vec<_>>();
         let allows = |groups: &[&str], tenant: &str| {
             let user =
                 SignedInUser { name: "ann".to_owned(), groups: groups.iter().map(ToString::to_string).collect() };

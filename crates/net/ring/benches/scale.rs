@@ -72,7 +72,9 @@ fn main() {
         let largest = shares.iter().map(|(_, share)| *share).fold(0.0, f64::max) * size as f64;
         let bytes: usize = members.iter().map(|member| member.to_json().len()).sum();
         let started = Instant::now();
-        keys.iter().for_each(|key| drop(black_box(before.ingesters_for_ring_position(*key, 3))));
+        for key in &keys {
+            drop(black_box(before.ingesters_for_ring_position(*key, 3)));
+        }
         let lookup = started.elapsed() / KEYS;
         let joining = member(size, &members);
         let after = snapshot(&members.iter().cloned().chain([joining]).collect::<Vec<_>>());

@@ -76,7 +76,9 @@ impl InMemoryMemberStore {
     pub fn expire_leases(&self) {
         self.edit(|keys| {
             let leases = std::mem::take(&mut keys.leases);
-            leases.into_iter().for_each(|lease| keys.drop_lease(lease));
+            for lease in leases {
+                keys.drop_lease(lease);
+            }
         });
     }
 

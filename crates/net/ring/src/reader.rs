@@ -107,7 +107,9 @@ impl Reader {
     }
 
     fn apply(&self, view: &mut View, batch: MemberStoreChangeBatch) -> Option<Duration> {
-        batch.changes.into_iter().for_each(|change| view.apply(change));
+        for change in batch.changes {
+            view.apply(change);
+        }
         self.shared.publish(view.clone())
     }
 

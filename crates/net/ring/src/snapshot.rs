@@ -75,7 +75,9 @@ impl RingSnapshot {
         // Find the newest catalog format that any member has seen. Members whose release cannot read that format are outdated and get no
         // more work.
         let stored = members.iter().filter_map(|seen| seen.member.announcement.stored_format).max().unwrap_or(1);
-        members.iter_mut().for_each(|seen| seen.is_outdated = seen.member.newest_readable_format_version() < stored);
+        for seen in &mut members {
+            seen.is_outdated = seen.member.newest_readable_format_version() < stored;
+        }
         let [ingesters, gateways, compactors] =
             [ClusterRole::Ingester, ClusterRole::StoreGateway, ClusterRole::Compactor]
                 .map(|role| RoleRing::new(&members, role));
@@ -269,7 +271,9 @@ mod tests {
     #[test]
     fn one_old_member_holds_the_format_back_even_if_it_is_down() {
         let mut members = seen(cluster(3, &[]));
-        members.iter_mut().for_each(|one| Arc::make_mut(&mut one.member).storage_format = Some(2));
+        for one in &mut members {
+            Arc::make_mut(&mut one.member).storage_format = Some(2);
+        }
         assert_eq!(RingSnapshot::new(1, members.clone()).common_storage_format_version(), 2);
         (Arc::make_mut(&mut members[1].member).storage_format, members[1].healthy) = (None, false);
         assert_eq!(

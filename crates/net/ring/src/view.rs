@@ -23,7 +23,9 @@ pub(crate) struct View {
 impl From<MemberStoreSnapshot> for View {
     fn from(listing: MemberStoreSnapshot) -> Self {
         let mut view = Self::default();
-        listing.keys.into_iter().for_each(|change| view.apply(change));
+        for change in listing.keys {
+            view.apply(change);
+        }
         view
     }
 }

@@ -175,7 +175,11 @@ async fn run_during<F: Future<Output = Response<Body>>>(
     let content_type = request.headers().get(header::CONTENT_TYPE).cloned();
     let handler = pin!(next(request));
     lives.run_while_tenants_exist(handler).await.unwrap_or_else(|error| {
-        error_response(error, &method, &HeaderMap::from_iter(content_type.map(|value| (header::CONTENT_TYPE, value))))
+        error_response(
+            error,
+            &method,
+            &content_type.map(|value| (header::CONTENT_TYPE, value)).into_iter().collect::<HeaderMap>(),
+        )
     })
 }
 

@@ -126,7 +126,7 @@ mod tests {
             router.clone().oneshot(request).map(|response| response.unwrap().status()).boxed()
         };
 
-        let mut hanging = Vec::from_iter((0..RUNNING_PER_TENANT_MAX + WAITING_MAX / 2).map(|_| call("a", "/hang")));
+        let mut hanging: Vec<_> = (0..RUNNING_PER_TENANT_MAX + WAITING_MAX / 2).map(|_| call("a", "/hang")).collect();
         for request in &mut hanging {
             assert_eq!(tokio::task::unconstrained(request).now_or_never(), None);
         }

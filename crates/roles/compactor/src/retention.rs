@@ -99,7 +99,7 @@ impl Compactor {
             |meta: &BlockMeta| Some((meta.ulid, onset(time_past_retention(meta.max_time_ns, retention, now_ns)?)));
         let blocks =
             state.blocks.values().filter(|meta| !meta.is_hourly || condition == BlockRemovalCondition::Expired);
-        let blocks = Vec::from_iter(blocks.map(Arc::as_ref));
+        let blocks: Vec<_> = blocks.map(Arc::as_ref).collect();
         let expired = blocks.iter().filter_map(|meta| expired(meta)).collect();
         let waits =
             self.deps.catalog.track_grace_periods(tenant, condition, expired, self.config.retention_grace).await?;
@@ -144,8 +144,8 @@ pub(crate) fn time_past_retention(newest_ns: i64, retention: Duration, now_ns: i
 /// Returns how much time the blocks cover, counted in whole hours. An hour counts once if any block overlaps it.
 fn span<'a>(blocks: impl IntoIterator<Item = &'a BlockMeta>) -> Duration {
     let hour = |ns: i64| ns.div_euclid(HOUR_MS * 1_000_000);
-    let mut ranges =
-        Vec::from_iter(blocks.into_iter().map(|meta| (hour(meta.min_time_ns), hour(meta.max_time_ns) + 1)));
+    let mut ranges: Vec<_> =
+        blocks.into_iter().map(|meta| (hour(meta.min_time_ns), hour(meta.max_time_ns) + 1)).collect();
     ranges.sort_unstable();
     // Add up the union of the ranges, so that an hour with several blocks counts once.
     let mut hours = 0;

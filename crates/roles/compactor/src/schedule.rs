@@ -202,7 +202,9 @@ impl Schedule {
     /// again.
     pub(crate) fn note_allowed_format(&self, format: u32) {
         if std::mem::replace(&mut *self.allowed_format.lock(), format) < format {
-            self.entries.lock().values_mut().for_each(|entry| entry.merged = None);
+            for entry in self.entries.lock().values_mut() {
+                entry.merged = None;
+            }
         }
     }
 

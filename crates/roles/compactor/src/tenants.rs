@@ -84,8 +84,11 @@ impl ClusterBroadcastHandler for Compactor {
                 && self.deps.ownership.owns(tenant)
         });
         let uploads = self.upload_bytes.lock();
-        Ok(encode_cluster_message_as_json(&BTreeMap::from_iter(
-            sizes.iter().map(|(tenant, bytes)| (tenant.as_str(), bytes + uploads.get(tenant).unwrap_or(&0))),
-        )))
+        Ok(encode_cluster_message_as_json(
+            &sizes
+                .iter()
+                .map(|(tenant, bytes)| (tenant.as_str(), bytes + uploads.get(tenant).unwrap_or(&0)))
+                .collect::<BTreeMap<_, _>>(),
+        ))
     }
 }

@@ -50,9 +50,8 @@ impl Compactor {
             time_past_retention(uploaded_ns, limits.retention_period, self.deps.clock.unix_nanos())?;
             limits.retention_includes_uploads.then_some((id, key))
         };
-        let mut expired = BTreeMap::from_iter(
-            self.deps.bucket.list(&folder).await?.into_iter().filter_map(|entry| if_expired(entry.key)),
-        );
+        let mut expired: BTreeMap<_, _> =
+            self.deps.bucket.list(&folder).await?.into_iter().filter_map(|entry| if_expired(entry.key)).collect();
         let waits = self
             .deps
             .catalog

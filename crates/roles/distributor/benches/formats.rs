@@ -186,7 +186,11 @@ fn formats(c: &mut Criterion) {
             [(format!("{content}/{format}"), &own), (format!("{content}/{format}-as-pprof"), &as_pprof)];
         for (name, way) in ways {
             match rounds {
-                Some(rounds) if only.as_ref() == Some(&name) => (0..rounds).for_each(|_| way()),
+                Some(rounds) if only.as_ref() == Some(&name) => {
+                    for _ in 0..rounds {
+                        way();
+                    }
+                }
                 Some(_) => {}
                 None => drop(group.bench_function(name, |b| b.iter(way))),
             }

@@ -14,7 +14,9 @@ pub async fn read_arrivals(members: &(dyn ClusterBroadcaster + 'static), tenant:
     let request = (ReportKind::Arrivals, [tenant.as_str()]);
     let answers = members.broadcast::<Vec<Arrivals>>(ClusterBroadcastTopic::Pushes, &request).await;
     let mut all = Arrivals::default();
-    answers.into_iter().filter_map(|answer| answer.result.ok()).flatten().for_each(|own| all.merge(own));
+    for own in answers.into_iter().filter_map(|answer| answer.result.ok()).flatten() {
+        all.merge(own);
+    }
     all
 }
 

@@ -29,17 +29,15 @@ pub(crate) fn merge_samples(
     let limits = if let Some([only]) = parts.first().map(Vec::as_slice) { only.limits } else { [0; 2] };
     let [services, series, thread_series, empty_series] = std::array::from_fn(|set| {
         let of_tenant = |tenant: usize| {
-            count_union(&Vec::from_iter(parts.iter().filter_map(|own| Some(&own.get(tenant)?.sets[set]))))
+            count_union(&parts.iter().filter_map(|own| Some(&own.get(tenant)?.sets[set])).collect::<Vec<_>>())
         };
         (0..parts.first().map_or(0, Vec::len)).map(of_tenant).sum()
     });
     let mut values = BTreeMap::<String, ValueSample>::new();
-    parts
-        .into_iter()
-        .flatten()
-        .flat_map(|seen| seen.labels)
-        .for_each(|(name, own)| values.entry(name).or_default().merge(&own));
-    let mut labels = Vec::from_iter(values.iter().map(|(name, own)| own.count_for(name)));
+    for (name, own) in parts.into_iter().flatten().flat_map(|seen| seen.labels) {
+        values.entry(name).or_default().merge(&own);
+    }
+    let mut labels: Vec<_> = values.iter().map(|(name, own)| own.count_for(name)).collect();
     labels.sort_by_key(|label| std::cmp::Reverse(label.values));
     let services = CardinalityUsage { active: services, limit: limits[0] };
     let series = CardinalityUsage { active: series, limit: limits[1] };
@@ -51,6 +49,8 @@ pub(crate) fn merge_samples(
 fn count_union(sets: &[&(ValueSample, usize)]) -> usize {
     let Some((largest, exact)) = sets.iter().max_by_key(|set| set.1) else { return 0 };
     let mut all = ValueSample::default();
-    sets.iter().for_each(|set| all.merge(&set.0));
+    for set in sets {
+        all.merge(&set.0);
+    }
     exact + all.count_without(largest) as usize
 }

@@ -82,7 +82,7 @@ impl Distributor {
             return self.ingest_as(sender, sender.tenant, Some(OuterLabels::OfSeries), service, &parts, body).await;
         }
         labels.insert(label_name::SERVICE_NAME.to_owned(), service.clone());
-        let labels = Vec::from_iter(labels);
+        let labels: Vec<_> = labels.into_iter().collect();
         if self.chooses_by_profile_name(sender) {
             let split_by = Some(OuterLabels::OfRequest(labels));
             return self.ingest_as(sender, sender.tenant, split_by, service, &parts, body).await;

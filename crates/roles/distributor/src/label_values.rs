@@ -36,14 +36,18 @@ pub(crate) struct ValueSample {
 impl ValueSample {
     pub(crate) fn from_hashes(hashes: impl Iterator<Item = u64>) -> Self {
         let mut sample = Self::default();
-        hashes.for_each(|hash| sample.insert(hash));
+        for hash in hashes {
+            sample.insert(hash);
+        }
         sample
     }
 
     pub(crate) fn merge(&mut self, other: &Self) {
         self.zeros = self.zeros.max(other.zeros);
         self.hashes.retain(|hash| hash.trailing_zeros() >= self.zeros);
-        other.hashes.iter().for_each(|hash| self.insert(*hash));
+        for hash in &other.hashes {
+            self.insert(*hash);
+        }
     }
 
     /// Estimates the number of values that are in this set but not in its subset `part`.
@@ -111,7 +115,9 @@ mod tests {
     use super::*;
 
     fn add(labels: &mut LabelValues, values: std::ops::Range<usize>) -> (u64, bool) {
-        values.for_each(|value| labels.insert("id", &value.to_string()));
+        for value in values {
+            labels.insert("id", &value.to_string());
+        }
         labels.largest().map_or((0, false), |count| (count.values, count.is_estimate))
     }
 
@@ -136,7 +142,9 @@ mod tests {
         let mut labels = LabelValues::default();
         labels.insert(flamelake_model::label_name::GAUGE_SAMPLE_TYPES_LABEL, "space");
         assert_eq!(labels.samples().count(), 0);
-        (0..2 * NAMES_MAX).for_each(|name| labels.insert(&name.to_string(), "value"));
+        for name in 0..2 * NAMES_MAX {
+            labels.insert(&name.to_string(), "value");
+        }
         assert_eq!(labels.samples().count(), NAMES_MAX);
     }
 }

@@ -44,7 +44,10 @@ mod tests {
             late.add(start_s * 1000, now_s * 1000);
         }
         let list = |now_s: i64| {
-            Vec::from_iter(late.list(now_s * 1000).iter().map(|it| [it.arrived_ms, it.oldest_ms].map(|ms| ms / 1000)))
+            late.list(now_s * 1000)
+                .iter()
+                .map(|it| [it.arrived_ms, it.oldest_ms].map(|ms| ms / 1000))
+                .collect::<Vec<_>>()
         };
         assert_eq!(list(6120), [[6060, 4000], [6120, 5500]]);
         assert_eq!(list(6060 + 1800), [[6120, 5500]]);

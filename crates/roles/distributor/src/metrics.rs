@@ -160,7 +160,9 @@ impl Metrics {
         if ended.is_empty() {
             return;
         }
-        ended.iter().for_each(|tenant| self.usage_groups.lock().forget(tenant));
+        for tenant in &ended {
+            self.usage_groups.lock().forget(tenant);
+        }
         for counters in self.counters.by_tenant() {
             for series in counters.collect().iter().flat_map(|family| family.get_metric()) {
                 let labels: HashMap<&str, &str> =

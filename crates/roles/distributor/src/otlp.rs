@@ -88,9 +88,9 @@ mod tests {
     fn checked(values: &[&str]) -> Result<(), String> {
         let value = |text: &&str| (HeaderName::from_static(HEADER), HeaderValue::from_str(text).unwrap());
         let mut headers = HeaderMap::new();
-        values.iter().map(value).for_each(|(name, value)| {
+        for (name, value) in values.iter().map(value) {
             headers.append(name, value);
-        });
+        }
         check_version(&headers).map_err(|error| error.message)
     }
 

@@ -429,7 +429,9 @@ impl<'a> Pipeline<'a> {
             return self.tools.series.admit_empty(tenant, limits, &series).then_some(()).ok_or(NotStored::Empty);
         }
         if self.tools.series.admit(tenant, limits, &series)? == Admission::WithoutThreadLabels {
-            split.groups.iter_mut().for_each(|group| thread_labels.remove_from(&mut group.labels));
+            for group in &mut split.groups {
+                thread_labels.remove_from(&mut group.labels);
+            }
             let message = format!(
                 "all samples are stored, but detail labels, such as thread.id, were left out. With them, the tenant would use more than \
                  {THREAD_ROOM_PERCENT} % of its limit of {} series (label combinations). To keep them, raise max_global_series_per_tenant",
@@ -457,7 +459,9 @@ impl<'a> Pipeline<'a> {
     ) -> Result<PreparedProfile, NotStored> {
         let mut frames = self.decoder.build_profile_frames_for_ingesters(split, id)?;
         if let Some(version) = ServiceVersion::from_labels(&self.job.labels) {
-            frames.iter_mut().for_each(|frame| version.write_into(frame));
+            for frame in &mut frames {
+                version.write_into(frame);
+            }
         }
         let shard_key = labels::hash(&self.job.labels);
         let to_append = |frame: ProfileFrame| ProfileToAppend {

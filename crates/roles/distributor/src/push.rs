@@ -104,7 +104,7 @@ impl Distributor {
             return Err(StatusError::from_error_with_code(&PushError::NoProfiles).into());
         }
         self.check_stored_bytes(tenant, &limits, &jobs)?;
-        let services = Vec::from_iter(jobs.iter().map(|job| refusals::service_name(&job.labels).to_owned()));
+        let services: Vec<_> = jobs.iter().map(|job| refusals::service_name(&job.labels).to_owned()).collect();
         let mut request = Request::new(tenant.clone(), sender, &limits, &self.default_rules);
         request.recording_span = recording_span;
         // The rate limit admits or refuses a request as a whole, before all its profiles are decompressed. So it needs an estimate of the
@@ -131,10 +131,13 @@ impl Distributor {
     pub(crate) async fn store_push(&self, push: PreparedPush) -> PushReport {
         let PreparedPush { request, names, services, prepared, _inflight } = push;
         let tenant = &request.tenant;
-        let sizes = Vec::from_iter(prepared.iter().map(|result| match result {
-            Ok(Some(profile)) => Some(profile.bytes),
-            Ok(None) | Err(_) => None,
-        }));
+        let sizes: Vec<_> = prepared
+            .iter()
+            .map(|result| match result {
+                Ok(Some(profile)) => Some(profile.bytes),
+                Ok(None) | Err(_) => None,
+            })
+            .collect();
         let outcomes = self.store(tenant, prepared).await;
         // The tenant's usage counts only the profiles that were stored, not those that were dropped or failed.
         let now_ms = self.clock.unix_nanos() / 1_000_000;

@@ -75,7 +75,7 @@ impl PushRules {
 
 /// Lists the sender's rules before the tenant's. Both may have them from the server's defaults, so equal lists run only once.
 fn chain(sender: &RelabelRules, tenant: &RelabelRules) -> Vec<RelabelRules> {
-    let mut lists = Vec::from_iter([sender, tenant].into_iter().filter(|rules| !rules.is_empty()).cloned());
+    let mut lists: Vec<_> = [sender, tenant].into_iter().filter(|rules| !rules.is_empty()).cloned().collect();
     lists.dedup();
     lists
 }

@@ -49,19 +49,21 @@ impl ClusterBroadcastHandler for Distributor {
         let sample =
             |tenant: TenantId| self.series.sample(&tenant, PushLimits::from(&*self.limits.for_tenant(&tenant)).series);
         Ok(match kind {
-            ReportKind::Discarded => encode_cluster_message_as_json(&Vec::from_iter(
-                tenants.map(|tenant| self.metrics.refusals.for_tenant(&tenant)),
-            )),
-            ReportKind::Costs => encode_cluster_message_as_json(&Vec::from_iter(
-                tenants.map(|tenant| self.metrics.costs.for_tenant(&tenant)),
-            )),
-            ReportKind::Cardinality => encode_cluster_message_as_json(&Vec::from_iter(tenants.map(sample))),
+            ReportKind::Discarded => encode_cluster_message_as_json(
+                &tenants.map(|tenant| self.metrics.refusals.for_tenant(&tenant)).collect::<Vec<_>>(),
+            ),
+            ReportKind::Costs => encode_cluster_message_as_json(
+                &tenants.map(|tenant| self.metrics.costs.for_tenant(&tenant)).collect::<Vec<_>>(),
+            ),
+            ReportKind::Cardinality => encode_cluster_message_as_json(&tenants.map(sample).collect::<Vec<_>>()),
             ReportKind::Arrivals => {
-                encode_cluster_message_as_json(&Vec::from_iter(tenants.map(|tenant| self.list_arrivals(&tenant))))
+                encode_cluster_message_as_json(&tenants.map(|tenant| self.list_arrivals(&tenant)).collect::<Vec<_>>())
             }
             ReportKind::Erase { selector } => {
                 let selector = Selector::parse(&selector)?;
-                tenants.for_each(|tenant| self.erase_from_reports(&tenant, &selector));
+                for tenant in tenants {
+                    self.erase_from_reports(&tenant, &selector);
+                }
                 encode_cluster_message_as_json(&())
             }
         })
@@ -98,15 +100,16 @@ impl Reports {
         headers: &HeaderMap,
         join: impl FnOnce(Vec<Vec<T>>, usize) -> R + Send + 'static,
     ) -> Result<Response, HttpError> {
-        let names = Vec::from_iter(self.tenancy.tenants(headers)?.iter().map(TenantId::to_string));
+        let names: Vec<_> = self.tenancy.tenants(headers)?.iter().map(TenantId::to_string).collect();
         let answers = self
             .members
             .ask_in_json(ClusterBroadcastTopic::Pushes, encode_cluster_message_as_json(&(kind, names)))
             .await;
         let encode = move || {
-            let parts = Vec::from_iter(
-                answers.iter().filter_map(|(_, answer)| decode_cluster_message_from_json(answer.as_ref().ok()?).ok()),
-            );
+            let parts: Vec<_> = answers
+                .iter()
+                .filter_map(|(_, answer)| decode_cluster_message_from_json(answer.as_ref().ok()?).ok())
+                .collect();
             let missing = answers.len() - parts.len();
             Json(join(parts, missing)).into_response()
         };

@@ -102,7 +102,7 @@ async fn export(
     let (refused, cause) = distributor.push_parts(request).await?.into_partial_result()?.unzip();
 
     let rejected = refused.unwrap_or_default() + invalid.iter().map(|resource| resource.profiles).sum::<usize>();
-    let causes = Vec::from_iter(otlp::describe_refused(&invalid).into_iter().chain(cause));
+    let causes: Vec<_> = otlp::describe_refused(&invalid).into_iter().chain(cause).collect();
     // OTLP expresses a warning as a partial success without rejected profiles.
     let message = if causes.is_empty() { warning.map(str::to_owned) } else { Some(causes.join("; ")) };
     let partial_success = message.map(|error_message| OtlpPartialSuccess {

@@ -137,7 +137,7 @@ impl Distributor {
             return SplitRequest::whole(limits, sender.tenant, series, idle);
         }
         let groups = group_by_label(series, idle, outer, &label);
-        let choices = Vec::from_iter(groups.keys().map(|values| choose_tenant(sender, &limits, values)));
+        let choices: Vec<_> = groups.keys().map(|values| choose_tenant(sender, &limits, values)).collect();
         let choices = join_all(choices).await;
         // One entry per request is enough to find the agent, and many namespaces then cannot displace other senders from the list.
         if let Some(error) = choices.iter().find_map(|choice| choice.as_ref().err()) {
@@ -218,10 +218,10 @@ impl Distributor {
             let (recipient, whole) = parts.swap_remove(0);
             return self.push_decoded(&sender, &recipient.tenant, whole.series, whole.idle).await;
         };
-        let preparing =
-            Vec::from_iter(parts.into_iter().map(|(recipient, part)| self.prepare_part(&sender, recipient, part)));
+        let preparing: Vec<_> =
+            parts.into_iter().map(|(recipient, part)| self.prepare_part(&sender, recipient, part)).collect();
         let prepared = join_all(preparing).await;
-        let storing = Vec::from_iter(prepared.into_iter().map(|(part, push)| self.store_part(part, push)));
+        let storing: Vec<_> = prepared.into_iter().map(|(part, push)| self.store_part(part, push)).collect();
         for (PendingPart { recipient, positions, profiles }, outcome) in join_all(storing).await {
             match (outcome, positions.first()) {
                 (Ok(own), _) => report.add_part(&recipient.tenant, &positions, own),

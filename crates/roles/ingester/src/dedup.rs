@@ -279,7 +279,9 @@ mod tests {
         let window = DedupWindow::new(Duration::from_secs(60), 10);
         let quiet = DedupKey::new(&TenantId::parse("quiet").unwrap(), 0, "svc", ProfileId([1; 16]));
         window.restore(quiet, Duration::ZERO);
-        (0..200).for_each(|n| first(&window, n).mark_stored(Duration::from_secs(1)));
+        for n in 0..200 {
+            first(&window, n).mark_stored(Duration::from_secs(1));
+        }
         assert_eq!(window.len(), 10);
         assert!(matches!(window.begin(quiet), DedupStatus::Stored));
 

@@ -102,7 +102,9 @@ fn partition_rows<'a>(heads: &[UncoveredRows<'a>]) -> StreamingPartition<'a> {
             stacks.clear();
             values.clear();
             chunk.unpack(first..chunk.profiles.len(), &mut stacks, &mut values);
-            stacks.iter().for_each(|stack| used_stacks[*stack as usize] = true);
+            for stack in &stacks {
+                used_stacks[*stack as usize] = true;
+            }
             samples += stacks.len() as u64;
             by_labels.entry(&series.labels).or_default().push((chunk, first));
         }

@@ -52,7 +52,9 @@ pub(crate) async fn flush_tenant(shared: &Arc<IngesterState>, tenant: &Arc<Tenan
         }
         Err(error) => {
             // The rows are still only in memory and in the log, so their tracing spans stay open until the next attempt.
-            traces.into_iter().for_each(|trace| tenant.traces.track(|| trace));
+            for trace in traces {
+                tenant.traces.track(|| trace);
+            }
             shared.metrics.flush_failures_total.inc();
             tenant.retry.lock().record_failure(shared.clock.monotonic());
             Err(error)

@@ -240,7 +240,9 @@ impl TenantHead {
         }
         if state.flushing.len() > left_over {
             let flushes_in_memory = state.retained.len() + left_over + 1;
-            state.symbols.values_mut().for_each(|live| live.begin_flush(flushes_in_memory));
+            for live in state.symbols.values_mut() {
+                live.begin_flush(flushes_in_memory);
+            }
         }
         state.flushing.clone()
     }
@@ -265,7 +267,9 @@ impl TenantHead {
 
     /// Makes the next row of each service start a new symbol table.
     pub(crate) fn retire_symbols(&self) {
-        self.state.lock().symbols.values_mut().for_each(LiveSymbols::retire);
+        for symbols in self.state.lock().symbols.values_mut() {
+            symbols.retire();
+        }
     }
 
     /// Whether the tenant has unflushed rows in any of the given write-ahead log segments. `segments` maps a log's name to a segment

@@ -253,7 +253,9 @@ impl IngesterAdminApi for Ingester {
         // A delete flushes its tenant. The search for functions reads whole symbol tables, so later rows must not share a table with the
         // rows that are deleted.
         if tenant.is_some() {
-            heads.iter().for_each(|head| head.retire_symbols());
+            for head in &heads {
+                head.retire_symbols();
+            }
         }
         for (head, mut outcome) in flush_many(&self.shared, heads).await {
             // After the flush of a single tenant, update the entries in its catalog that direct queries to this ingester. A stopping

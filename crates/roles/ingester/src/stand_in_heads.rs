@@ -89,7 +89,7 @@ impl StandInHeads {
     /// Drops the copy of the ingester `missing` if some of the tenant's rows in it are in blocks by now. They may have been deleted since,
     /// and their names would still be in the copy's symbol tables.
     fn drop_if_flushed(&self, missing: &str, request: &IngesterQuery) {
-        let flushed = BTreeMap::from_iter(request.watermarks.iter().map(|mark| (mark.log.clone(), mark.through)));
+        let flushed: BTreeMap<_, _> = request.watermarks.iter().map(|mark| (mark.log.clone(), mark.through)).collect();
         let mut heads = self.0.lock();
         if let Some(StandInHeadState::Head(side)) = heads.get(missing)
             && side.shared.head.tenant(&request.tenant).is_some_and(|head| head.has_rows_in(&flushed))

@@ -95,9 +95,9 @@ impl FanOut {
         let mut parts = Vec::new();
         for batch in tenants.chunks(TENANTS_CONCURRENT_MAX) {
             let queries = batch.iter().filter_map(|tenant| TenantQuery::new(tenant, query, request.shows_tenant));
-            let queries = Vec::from_iter(queries.map(|own| own.correct_own_code(corrections)));
+            let queries: Vec<_> = queries.map(|own| own.correct_own_code(corrections)).collect();
             // The futures of a tenant's query are boxed, because copying them takes a quarter of the time for a small tenant.
-            let calls = Vec::from_iter(queries.iter().map(|own| Box::pin(self.query_labelled(request, own, memory))));
+            let calls: Vec<_> = queries.iter().map(|own| Box::pin(self.query_labelled(request, own, memory))).collect();
             // Adding a part takes time for the whole result so far, so each batch is merged first.
             parts.push(merge(query, gather(calls, memory).await?, memory).await?);
         }
@@ -261,7 +261,7 @@ impl FanOut {
     ) -> Result<PartialAnswer, StatusError> {
         let mut plan = plan.await?;
         let requests = [plan.gateways.take(), plan.narrowed.take()].into_iter().flatten();
-        let older = try_join_all(Vec::from_iter(requests.map(|request| self.query_gateways(request))));
+        let older = try_join_all(requests.map(|request| self.query_gateways(request)).collect::<Vec<_>>());
         let (recent, older) = futures::try_join!(self.query_recent_rows(view, ingesters, &plan), older)?;
         let parts = recent.into_iter().chain(older).map(|(part, _)| part).chain(plan.catalog_answer).collect();
         merge(&plan.ingesters.query, parts, &plan.ingesters.memory).await

@@ -22,7 +22,9 @@ pub(crate) async fn merge(
     let charge = memory.reserve(held + merger.estimate_merge_memory_bytes(&parts)).await;
     let merge = move || {
         let _charge = charge;
-        parts.into_iter().try_for_each(|part| merger.add(part))?;
+        for part in parts {
+            merger.add(part)?;
+        }
         merger.finish()
     };
     if is_quick { merge() } else { run_blocking(merge).await? }
@@ -34,7 +36,7 @@ pub(crate) async fn gather<F: Future<Output = Result<PartialAnswer, StatusError>
     memory: &QueryMemoryAccount,
 ) -> Result<Vec<PartialAnswer>, StatusError> {
     let charged =
-        futures::future::try_join_all(Vec::from_iter(calls.into_iter().map(|call| await_and_charge(call, memory))))
+        futures::future::try_join_all(calls.into_iter().map(|call| await_and_charge(call, memory)).collect::<Vec<_>>())
             .await?;
     Ok(charged.into_iter().map(|(part, _)| part).collect())
 }

@@ -130,9 +130,11 @@ impl Plan {
                 // When old profiles are summed per hour, some labels are dropped. The matcher `pod!="a"` would match a sum without the
                 // label `pod`, although the sum may include profiles of pod `a`.
                 let selector = &query.selection.selector;
-                let lost = Vec::from_iter(
-                    selector.matchers().iter().filter(|matcher| block.may_have_dropped_matcher_label(matcher)),
-                );
+                let lost: Vec<_> = selector
+                    .matchers()
+                    .iter()
+                    .filter(|matcher| block.may_have_dropped_matcher_label(matcher))
+                    .collect();
                 if let Some(offered) = offer::to_offered_block(block, query) {
                     offered_blocks.push(offered);
                 } else if lost.is_empty() {
@@ -188,7 +190,9 @@ impl Plan {
     /// Makes this the plan of a background request. Its catalog may lack the newest marks, so it goes to all ingesters.
     pub(crate) fn into_background(mut self) -> Self {
         self.ingesters.is_background = true;
-        self.gateways.iter_mut().chain(&mut self.narrowed).for_each(|request| request.is_background = true);
+        for request in self.gateways.iter_mut().chain(&mut self.narrowed) {
+            request.is_background = true;
+        }
         Self { marked: MarkedIngesters::Unknown, ..self }
     }
 

@@ -89,7 +89,9 @@ impl<'a> TenantQuery<'a> {
             && let PartialResult::Coverage(coverage) = result
         {
             let groups = coverage.processes.iter_mut().flat_map(|process| &mut process.groups);
-            groups.filter(|totals| at <= totals.group.len()).for_each(|totals| totals.group.insert(at, None));
+            for totals in groups.filter(|totals| at <= totals.group.len()) {
+                totals.group.insert(at, None);
+            }
         }
         let label = TenantLabel { tenant: self.tenant, has_neighbours: self.has_neighbours };
         self.asked.kind.add_tenant_label(result, label);

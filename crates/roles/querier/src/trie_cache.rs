@@ -45,7 +45,7 @@ impl TrieCache {
         let mut cache = self.0.lock();
         let began = cache.moment();
         // Those that are cached already are used first, so that the new ones do not evict them.
-        let new = Vec::from_iter(received.filter(|trie| cache.get(&(Arc::clone(&tenants), trie.id())).is_none()));
+        let new: Vec<_> = received.filter(|trie| cache.get(&(Arc::clone(&tenants), trie.id())).is_none()).collect();
         for trie in new {
             let Some(bytes) = trie.bytes_charged_if_cacheable() else { continue };
             let received = Arc::new(ReceivedTrie { trie: Arc::clone(trie), bytes });
@@ -107,7 +107,9 @@ mod tests {
         let [shop, bank] = ["shop", "bank"].map(|name| [TenantId::parse(name).unwrap()]);
         let trie = |name| Arc::clone(answer(name, true).call_tries().next().unwrap());
         let kept = TrieCache::new(2 * trie("a").bytes_charged_if_cacheable().unwrap());
-        ["a", "b", "a", "c"].into_iter().for_each(|name| kept.insert_from(&shop, &answer(name, true)));
+        for name in ["a", "b", "a", "c"] {
+            kept.insert_from(&shop, &answer(name, true));
+        }
         kept.insert_from(&shop, &answer("d", false));
         assert_eq!(kept.known_tries(&shop), KnownTries::from_tries([trie("a"), trie("c")]));
         assert_eq!(kept.known_tries(&bank), KnownTries::default());

@@ -151,7 +151,7 @@ impl Subquery {
         let is_lasting = outlines[0].is_lasting;
         let cached = CachedBlocks { range, count: outlines.len(), are_lasting: is_lasting };
         let Some(kept_query) = query.to_cache_key(cached) else { return Ok(None) };
-        let blocks = Vec::from_iter(outlines.iter().map(|outline| outline.ulid));
+        let blocks: Vec<_> = outlines.iter().map(|outline| outline.ulid).collect();
         let names_version = names.symbols_cache_key(&list_build_ids(outlines, query)).await?;
         let sources = CacheKey::from_inputs(&(&blocks, names_version));
         let timestamp = if let Reads::SumsOverTime(series) = query.reads() {
@@ -190,7 +190,7 @@ fn list_build_ids(outlines: &[Arc<BlockOutline>], query: &Query) -> Vec<Arc<str>
     let native = outlines.iter().flat_map(|outline| &outline.native);
     let selected =
         native.filter(|service| selector.may_match_series_with_label(label_name::SERVICE_NAME, &service.name));
-    let mut ids = Vec::from_iter(selected.flat_map(|service| &service.build_ids));
+    let mut ids: Vec<_> = selected.flat_map(|service| &service.build_ids).collect();
     ids.sort_unstable();
     ids.dedup();
     ids.into_iter().cloned().collect()
@@ -284,8 +284,12 @@ impl AnswerCache {
         };
         // The cached point has the timestamp of the query that computed it, so replace it with this query's timestamp.
         if let (PartialResult::FunctionSeries(series), Some(timestamp)) = (&mut result, subquery.timestamp) {
-            series.functions.iter_mut().flat_map(|line| &mut line.points).for_each(|point| point.timestamp = timestamp);
-            series.totals.iter_mut().flat_map(|line| &mut line.points).for_each(|point| point.timestamp = timestamp);
+            for point in series.functions.iter_mut().flat_map(|line| &mut line.points) {
+                point.timestamp = timestamp;
+            }
+            for point in series.totals.iter_mut().flat_map(|line| &mut line.points) {
+                point.timestamp = timestamp;
+            }
         }
         Some(PartialAnswer { result, stats: kept.0.stats.clone() })
     }

@@ -104,7 +104,7 @@ impl BlockCache {
     /// Evicts all blocks of a tenant.
     pub(crate) async fn evict_tenant(&self, tenant: &TenantId) {
         for OpenBlocks { readers, .. } in &self.tiers {
-            for key in Vec::from_iter(readers.iter().map(|(key, _)| key).filter(|key| key.0 == *tenant)) {
+            for key in readers.iter().map(|(key, _)| key).filter(|key| key.0 == *tenant).collect::<Vec<_>>() {
                 readers.invalidate(&*key).await;
             }
         }

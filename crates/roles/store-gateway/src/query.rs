@@ -99,8 +99,9 @@ async fn read_with_cache(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAnsw
     let subqueries = choose_subqueries(&read.context.cache, &read.names, blocks, &read.query).await?;
     let is_in_subquery =
         |block: &Ulid| subqueries.iter().any(|subquery| subquery.blocks().binary_search(block).is_ok());
-    let others = Vec::from_iter(blocks.iter().copied().filter(|block| !is_in_subquery(block)));
-    let of_subqueries = try_join_all(Vec::from_iter(subqueries.iter().map(|subquery| answer_subquery(read, subquery))));
+    let others: Vec<_> = blocks.iter().copied().filter(|block| !is_in_subquery(block)).collect();
+    let of_subqueries =
+        try_join_all(subqueries.iter().map(|subquery| answer_subquery(read, subquery)).collect::<Vec<_>>());
     let (answers, mut total) = futures::try_join!(of_subqueries, Box::pin(read_concurrently(read, &others)))?;
     for parts in answers {
         total = total.add(parts).await?;
@@ -330,7 +331,7 @@ async fn answer_from_sums(
     unread: &mut Vec<u16>,
 ) -> Result<PartialAnswers, ProfileSourceError> {
     let BlockRead { names, context, .. } = read;
-    let mut summed = Vec::from_iter(unread.iter().copied().filter(|part| reader.are_series_cached(*part)));
+    let mut summed: Vec<_> = unread.iter().copied().filter(|part| reader.are_series_cached(*part)).collect();
     let candidates = PartitionSubsetView::new(reader, &summed);
     let found = partitions_with_cached_call_trees(
         &SymbolisedProfileSource::new(&candidates, names, &context.cache),

@@ -201,7 +201,7 @@ impl Run<'_> {
 
     /// Returns the tenants to copy. Leftover objects of erased tenants are not copied.
     async fn list_stored_tenants(&self) -> anyhow::Result<BTreeSet<TenantId>> {
-        let mut tenants = BTreeSet::from_iter(self.request.storage.catalog.tenants().await?);
+        let mut tenants: BTreeSet<_> = self.request.storage.catalog.tenants().await?.into_iter().collect();
         tenants.extend(self.spool.tenants().cloned());
         tenants.retain(|tenant| {
             self.request.covers(tenant.as_str()) && !self.directory.tenant_settings(tenant).has_erasure_begun()
@@ -242,7 +242,7 @@ impl Run<'_> {
     /// Updates `manifest` for tenants that have no data to copy, although the operator has named them or the previous snapshot contains
     /// them. An erased tenant is removed from it, an unknown name is reported as a failure, and other tenants keep their last copy.
     async fn settle_absent_tenants(&self, stored: &BTreeSet<TenantId>, manifest: &mut Manifest) {
-        let known = BTreeSet::from_iter(self.earlier.tenant_ids().chain(self.request.tenants.iter().cloned()));
+        let known: BTreeSet<_> = self.earlier.tenant_ids().chain(self.request.tenants.iter().cloned()).collect();
         for tenant in known.difference(stored) {
             let settled = match self.earlier.tenants.get(tenant.as_str()) {
                 Some(part) => self.settle_absent_part(tenant, part, manifest).await,
@@ -311,7 +311,9 @@ impl Run<'_> {
 
     fn list_outcomes(&self, manifest: &Manifest) -> BackupReport {
         let mut outcomes = BackupReport::default();
-        manifest.failures.keys().for_each(|owner| outcomes.add_failure(owner));
+        for owner in manifest.failures.keys() {
+            outcomes.add_failure(owner);
+        }
         let known = self.earlier.tenant_ids().chain(self.request.tenants.iter().cloned());
         let has_left = |tenant: &TenantId| {
             let is_erased =
@@ -340,7 +342,7 @@ fn describe_snapshot(manifest: &Manifest) -> String {
     if manifest.failures.is_empty() {
         return format!("the snapshot of {time} is complete");
     }
-    let owners = Vec::from_iter(manifest.failures.keys().map(String::as_str));
+    let owners: Vec<_> = manifest.failures.keys().map(String::as_str).collect();
     format!("the snapshot of {time} is stored, but could not copy {}", owners.join(", "))
 }
 

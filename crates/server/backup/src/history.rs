@@ -57,7 +57,7 @@ impl<'a> History<'a> {
                 Err(error) => return Err(error),
             }
         }
-        let times = Vec::from_iter(history.manifests.iter().map(|manifest| manifest.at_ms));
+        let times: Vec<_> = history.manifests.iter().map(|manifest| manifest.at_ms).collect();
         for (manifest, is_misdated) in history.manifests.iter_mut().zip(find_misdated(&times)) {
             manifest.is_misdated = is_misdated;
         }
@@ -110,7 +110,7 @@ impl<'a> History<'a> {
     pub(crate) fn list_versions(&self, owner: &str) -> Vec<PartVersion<'_>> {
         let all =
             self.manifests.iter().filter_map(|manifest| Some(PartVersion { manifest, part: manifest.part(owner)? }));
-        let mut versions = Vec::from_iter(all);
+        let mut versions: Vec<_> = all.into_iter().collect();
         versions.dedup_by(|later, earlier| later.part.is_same_as(earlier.part));
         versions
     }
@@ -129,7 +129,7 @@ impl<'a> History<'a> {
                 format_timestamp(version.date().at_ms)
             )
         };
-        let lives = Vec::from_iter(lives.filter_map(<[_]>::last).map(describe));
+        let lives: Vec<_> = lives.filter_map(<[_]>::last).map(describe).collect();
         (lives.len() > 1).then(|| format!("this tenant name was used more than once. Select {}", lives.join(", or ")))
     }
 

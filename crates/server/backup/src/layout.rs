@@ -114,7 +114,7 @@ impl StorageOrBackup {
 /// Returns the object key `key` with its tenant name replaced by `tenant`. For example, `tenants/old/settings/1` becomes
 /// `tenants/new/settings/1`.
 pub(crate) fn key_for_tenant(key: &str, tenant: &TenantId) -> String {
-    let mut words = Vec::from_iter(key.split('/'));
+    let mut words: Vec<_> = key.split('/').collect();
     if let Some(name) = words.get_mut(1) {
         *name = tenant.as_str();
     }

@@ -109,7 +109,7 @@ impl<'a> Lease<'a> {
         if others.iter().any(|other| own.last_modified_ms.abs_diff(other.last_modified_ms) <= activity.abandoned_ms()) {
             return Ok(true);
         }
-        bucket.delete_all(&Vec::from_iter(others.into_iter().map(|other| other.key))).await?;
+        bucket.delete_all(&others.into_iter().map(|other| other.key).collect::<Vec<_>>()).await?;
         Ok(false)
     }
 

@@ -50,7 +50,7 @@ pub fn list_snapshots<'a>(
         report_peculiarities(&history, &is_wanted, reporter);
 
         let versions = tenants.iter().flat_map(|tenant| history.list_versions(tenant.as_str()));
-        let numbers = BTreeSet::from_iter(versions.map(|version| version.manifest.number));
+        let numbers: BTreeSet<_> = versions.map(|version| version.manifest.number).collect();
         let shown =
             history.manifests.iter().filter(|manifest| tenants.is_empty() || numbers.contains(&manifest.number));
         Ok(shown.map(|manifest| summarise(manifest, &is_wanted)).collect())
@@ -71,7 +71,7 @@ fn report_peculiarities(history: &History<'_>, is_wanted: &dyn Fn(&str) -> bool,
     for (owner, why) in failures.filter(|(owner, _)| is_wanted(owner)) {
         report.note(format!("{owner}: the last backup run could not copy it: {why}"));
     }
-    let names = BTreeSet::from_iter(history.manifests.iter().flat_map(|manifest| manifest.tenants.keys()));
+    let names: BTreeSet<_> = history.manifests.iter().flat_map(|manifest| manifest.tenants.keys()).collect();
     for name in names.into_iter().filter(|name| is_wanted(name)) {
         if let Some(lives) = history.describe_lives(name) {
             report.note(format!("{name}: {lives}. Without --at, a restore uses the most recent one"));

@@ -147,7 +147,7 @@ pub(crate) async fn put(
 }
 
 pub(crate) async fn delete_folder(bucket: &Bucket, folder: &str) -> anyhow::Result<()> {
-    let keys = Vec::from_iter(bucket.list(folder).await?.into_iter().map(|file| file.key));
+    let keys: Vec<_> = bucket.list(folder).await?.into_iter().map(|file| file.key).collect();
     Ok(bucket.delete_all(&keys).await?)
 }
 

@@ -41,7 +41,7 @@ pub fn find_tenants_of_snapshot<'a>(
         let snapshots = list_snapshots(backup, &[], ProgressReporter { listener: &|_| {}, ..report }).await?;
         let snapshot = snapshots.iter().rfind(|snapshot| at_ms.is_none_or(|at_ms| snapshot.at_ms <= at_ms));
         let names = snapshot.into_iter().flat_map(|snapshot| snapshot.profiles.keys());
-        select(&Vec::from_iter(names.flat_map(|name| TenantId::parse(name))), patterns, "the snapshot")
+        select(&names.flat_map(|name| TenantId::parse(name)).collect::<Vec<_>>(), patterns, "the snapshot")
     })
 }
 
@@ -49,7 +49,7 @@ pub fn find_tenants_of_snapshot<'a>(
 fn select(tenants: &[TenantId], patterns: &[NamePattern], place: &str) -> anyhow::Result<BTreeSet<TenantId>> {
     let mut selected = BTreeSet::new();
     for pattern in patterns {
-        let matching = Vec::from_iter(tenants.iter().filter(|tenant| pattern.matches(tenant.as_str())).cloned());
+        let matching: Vec<_> = tenants.iter().filter(|tenant| pattern.matches(tenant.as_str())).cloned().collect();
         let advice = pattern.warn_of_regex().unwrap_or_else(|| "check the pattern".to_owned());
         ensure!(!matching.is_empty(), "{place} has no tenant that matches {pattern}: {advice}");
         selected.extend(matching);

@@ -150,7 +150,9 @@ impl<'a> RestoreRequest<'a> {
     /// Reads the backup's history and the write-ahead logs, and passes them to `work`.
     async fn with_run<T>(&self, work: impl AsyncFnOnce(&Run<'_>) -> anyhow::Result<T>) -> anyhow::Result<T> {
         let backup_logs = Spool::read_logs(self.backup, &self.tenants, self.report).await?;
-        backup_logs.damage.iter().for_each(|damage| self.report.fault(damage.clone()));
+        for damage in &backup_logs.damage {
+            self.report.fault(damage.clone());
+        }
         let mut history = History::read(self.backup, self.report).await?;
         if history.kind == PlaceKind::Storage {
             history.add_logged_tenants(backup_logs.tenants()).await?;
@@ -210,11 +212,11 @@ impl Run<'_> {
     /// Adds up the counts of all tenants. Fails if the restore of any tenant has failed.
     fn conclude(&self, outcomes: &[TenantOutcome]) -> anyhow::Result<RestoredProfileCounts> {
         let failed = outcomes.iter().filter(|outcome| outcome.restored.is_none());
-        let failed = BTreeSet::from_iter(failed.map(|outcome| outcome.target.as_str()));
+        let failed: BTreeSet<_> = failed.map(|outcome| outcome.target.as_str()).collect();
         ensure!(
             failed.is_empty(),
             "the restore of {} is incomplete: fix the errors in the lines marked FAILED, and run the command again",
-            Vec::from_iter(failed).join(", ")
+            failed.into_iter().collect::<Vec<_>>().join(", ")
         );
         ensure!(
             self.backup_logs.damage.is_empty(),
@@ -222,7 +224,9 @@ impl Run<'_> {
              The lines marked FAILED name these logs. To get the missing profiles, restore from an undamaged backup"
         );
         let mut sum = RestoredProfileCounts::default();
-        outcomes.iter().filter_map(|outcome| outcome.restored).for_each(|restored| sum.add(restored));
+        for restored in outcomes.iter().filter_map(|outcome| outcome.restored) {
+            sum.add(restored);
+        }
         Ok(sum)
     }
 

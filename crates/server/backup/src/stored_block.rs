@@ -150,6 +150,6 @@ pub(crate) fn blocks_folder(tenant: &TenantId) -> String {
 
 /// Returns the block that a key belongs to.
 pub(crate) fn parse_block_key(key: &str) -> Option<Ulid> {
-    let ["tenants", _, "blocks", block, ..] = Vec::from_iter(key.split('/'))[..] else { return None };
+    let ["tenants", _, "blocks", block, ..] = key.split('/').collect::<Vec<_>>()[..] else { return None };
     block.parse().ok()
 }

@@ -44,8 +44,8 @@ pub(crate) struct SnapshotAges {
 
 pub(crate) fn measure_ages(times: &[i64]) -> SnapshotAges {
     let is_misdated = find_misdated(times);
-    let right =
-        Vec::from_iter(times.iter().zip(&is_misdated).filter(|(_, is_wrong)| !**is_wrong).map(|(time, _)| *time));
+    let right: Vec<_> =
+        times.iter().zip(&is_misdated).filter(|(_, is_wrong)| !**is_wrong).map(|(time, _)| *time).collect();
     let mut now_ms = right.last().copied().unwrap_or_default();
     // After an unusually long gap between backup runs, ignore the time of the newest run. Only the next run can show whether backups were
     // paused or the clock has jumped.
@@ -88,7 +88,7 @@ mod tests {
 
     #[track_caller]
     fn check(days: &[i64], ages_days: &[u64], is_clock_suspect: bool) {
-        let times = Vec::from_iter(days.iter().map(|day| day * DAY_MS));
+        let times: Vec<_> = days.iter().map(|day| day * DAY_MS).collect();
         let ages_ms = ages_days.iter().map(|days| days * DAY_MS as u64).collect();
         assert_eq!(measure_ages(&times), SnapshotAges { ages_ms, is_clock_suspect });
     }
@@ -119,7 +119,7 @@ mod tests {
     fn a_misdated_snapshot_is_selected_only_by_its_own_time() {
         let times = [10_000, 20_000, -5_000, 30_000, 900_000, 40_000];
         let dated = times.iter().zip(find_misdated(&times));
-        let dates = Vec::from_iter(dated.map(|(&at_ms, is_misdated)| SnapshotTime { at_ms, is_misdated }));
+        let dates: Vec<_> = dated.map(|(&at_ms, is_misdated)| SnapshotTime { at_ms, is_misdated }).collect();
         let selected = [5_000, 25_000, -5_000, 900_000, 950_000].map(|at_ms| select(&dates, at_ms));
         assert_eq!(selected, [None, Some(1), Some(2), Some(4), Some(5)]);
     }

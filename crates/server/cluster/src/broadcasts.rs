@@ -84,7 +84,8 @@ impl ClusterBroadcaster for ClusterRequestBroadcaster {
             ClusterBroadcastTopic::Checks => Some(ClusterRole::Querier),
         };
         let snapshot = self.ring.snapshot();
-        let mut others = Vec::from_iter(snapshot.members().iter().filter(|seen| seen.healthy).map(|seen| &seen.member));
+        let mut others: Vec<_> =
+            snapshot.members().iter().filter(|seen| seen.healthy).map(|seen| &seen.member).collect();
         self.peers.retain_peers(|address| others.iter().any(|member| member.address == address));
         others.retain(|member| member.id != self.own_id && role.is_none_or(|role| member.roles.contains(&role)));
         let calls = join_all(others.iter().map(|member| self.call(member, topic, request.clone())));

@@ -96,7 +96,9 @@ mod tests {
     fn settle(distributors: &mut [ShardingRules], now_s: i64) {
         for _ in 0..3 {
             let ring = distributors.iter().flat_map(|one| one.own.clone()).collect();
-            distributors.iter_mut().for_each(|one| drop(one.exchange(&ring, now_s)));
+            for one in distributors.iter_mut() {
+                drop(one.exchange(&ring, now_s));
+            }
         }
     }
 

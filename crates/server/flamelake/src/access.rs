@@ -229,14 +229,14 @@ mod tests {
 
     #[test]
     fn the_openapi_document_has_exactly_the_routes() {
-        let mut routes =
-            std::collections::BTreeSet::from_iter(list_routes().iter().map(|route| route.replace('*', "")));
+        let mut routes: std::collections::BTreeSet<_> =
+            list_routes().iter().map(|route| route.replace('*', "")).collect();
         // Reflection is a stream in both directions, which OpenAPI cannot describe.
         routes.retain(|route| !route.starts_with("/grpc.reflection."));
         // The distributor registers the paths of OTLP from a list.
         routes.extend(["/v1development/profiles", "/otlp/v1development/profiles"].map(str::to_owned));
         let described = crate::admin::OPENAPI["paths"].as_object().unwrap().keys().cloned().collect();
-        assert_eq!(Vec::from_iter(routes.symmetric_difference(&described)), Vec::<&String>::new());
+        assert_eq!(routes.symmetric_difference(&described).collect::<Vec<_>>(), Vec::<&String>::new());
     }
 
     #[test]

@@ -59,7 +59,7 @@ pub(crate) async fn run(
                 let report =
                     ProgressReporter { listener: &|event| print_to_stderr(describe(event).trim_end()), ..report };
                 tenants.extend(find_tenants_of_snapshot(&place, &patterns, None, report).await?);
-                let snapshots = list_snapshots(&place, &Vec::from_iter(tenants), report).await?;
+                let snapshots = list_snapshots(&place, &tenants.into_iter().collect::<Vec<_>>(), report).await?;
                 print_to_stdout(&if is_json {
                     format!("{:#}\n", serde_json::json!(snapshots))
                 } else {
@@ -155,7 +155,7 @@ async fn back_up(
 
     let outcomes = outcomes?;
     let advice = "fix the errors in the lines marked FAILED, and run the command again";
-    let failed = Vec::from_iter(outcomes.failed.iter().map(TenantId::as_str));
+    let failed: Vec<_> = outcomes.failed.iter().map(TenantId::as_str).collect();
     ensure!(failed.is_empty(), "the backup of {} has failed: {advice}", failed.join(", "));
     ensure!(!outcomes.has_shared_fault, "the backup is incomplete: {advice}");
     Ok(())

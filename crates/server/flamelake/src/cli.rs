@@ -36,7 +36,7 @@ pub(crate) fn run(raw_arguments: &[OsString]) -> anyhow::Result<()> {
         // `help top` means `top --help`, and `help` alone means `--help`.
         return run(&[rest, &["--help".into()]].concat());
     }
-    let arguments = &Vec::from_iter(raw_arguments.iter().map(|raw| raw.to_string_lossy().into_owned()))[..];
+    let arguments = &raw_arguments.iter().map(|raw| raw.to_string_lossy().into_owned()).collect::<Vec<_>>()[..];
     let word = arguments.first().map(String::as_str).filter(|first| !first.starts_with('-'));
     // Some admin commands use a server. The others and `sql` read the bucket directly.
     let is_offline = word == Some("sql")

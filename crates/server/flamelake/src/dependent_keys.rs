@@ -103,7 +103,7 @@ fn refuse_idle_keys(
     settings: &ServerSettings,
     values: &ConfiguredValues,
 ) -> anyhow::Result<()> {
-    let all = Vec::from_iter(ServerSettings::keys().into_iter().zip(settings.texts()));
+    let all: Vec<_> = ServerSettings::keys().into_iter().zip(settings.texts()).collect();
     for Dependency { keys, on, needs } in dependencies {
         let (switch, text) = all.iter().find(|(spec, _)| spec.key == *on).expect("a test checks that the key exists");
         let step = match *needs {
@@ -135,14 +135,14 @@ mod tests {
     fn refusal(yaml: &str, flags: &[&str]) -> Option<String> {
         let mut values = ConfiguredValues::new(ServerSettings::keys());
         values.add_yaml(yaml, "the file", &EnvVariableSource::Process).unwrap();
-        let flags = Vec::from_iter(flags.iter().map(|flag| format!("--{flag}")));
+        let flags: Vec<_> = flags.iter().map(|flag| format!("--{flag}")).collect();
         values.add_flags(CommandLineFlags::parse(&flags, &ServerSettings::keys()).unwrap()).unwrap();
         check(&ServerSettings::load(&mut values).unwrap(), &values).err().map(|error| error.to_string())
     }
 
     #[test]
     fn every_key_of_the_tables_exists() {
-        let known = Vec::from_iter(ServerSettings::keys().into_iter().map(|spec| spec.key));
+        let known: Vec<_> = ServerSettings::keys().into_iter().map(|spec| spec.key).collect();
         for Dependency { keys, on, .. } in [STORAGE, ALL_ROLES, STORE_GATEWAYS, QUERIERS].into_iter().flatten() {
             assert!(known.contains(on), "{on}");
             assert!(keys.iter().all(|start| known.iter().any(|key| key.starts_with(start))), "{keys:?}");

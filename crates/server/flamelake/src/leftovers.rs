@@ -56,8 +56,12 @@ mod tests {
     async fn files_of_the_user_stay() {
         let folder = tempfile::tempdir().unwrap();
         let at = |name: &str| folder.path().join(name);
-        ["raw", "tenants/a/blocks/1"].iter().for_each(|name| create_dir_all(at(name)).unwrap());
-        ["run#3", "tenants/a/blocks/1/x#1"].iter().for_each(|name| write(at(name), "x").unwrap());
+        for name in &["raw", "tenants/a/blocks/1"] {
+            create_dir_all(at(name)).unwrap();
+        }
+        for name in &["run#3", "tenants/a/blocks/1/x#1"] {
+            write(at(name), "x").unwrap();
+        }
         let mut settings = ServerSettings::default();
         settings.storage.backend = "filesystem".into();
         settings.storage.filesystem.dir = folder.path().display().to_string();

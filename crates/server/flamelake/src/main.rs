@@ -63,7 +63,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
     BuildInfo::set_revision_and_branch(env!("FLAMELAKE_BUILD_REVISION"), env!("FLAMELAKE_BUILD_BRANCH"));
-    let arguments = Vec::from_iter(std::env::args_os().skip(1));
+    let arguments: Vec<_> = std::env::args_os().skip(1).collect();
     match cli::run(&arguments) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -197,7 +197,7 @@ async fn compare_neighbourhoods(client: &Client) -> anyhow::Result<()> {
         // The tenants of the earlier rounds are still there.
         ("tenants", Neighbours { tenants: 10 * 2 * (1 + FEW.tenants), ..FEW }),
     ] {
-        let mut exceeded = BTreeMap::from_iter(usual.iter().map(|(request, _)| (request.clone(), Vec::new())));
+        let mut exceeded: BTreeMap<_, _> = usual.iter().map(|(request, _)| (request.clone(), Vec::new())).collect();
         for attempt in 0..ATTEMPTS {
             let measured = client.measure_beside(&format!("{tenant}{attempt}"), many).await?;
             for ((request, usual), (_, work)) in usual.iter().zip(measured) {

@@ -146,7 +146,9 @@ impl Reloader {
                     good.set(1);
                     if changed || !last_error.is_empty() {
                         info!(file = *name, "a changed file was loaded");
-                        file.list_warnings().iter().for_each(|warning| warn!(file = *name, "{warning}"));
+                        for warning in &file.list_warnings() {
+                            warn!(file = *name, "{warning}");
+                        }
                         last_error.clear();
                     }
                 }

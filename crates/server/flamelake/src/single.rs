@@ -54,7 +54,8 @@ impl Takeover {
         let open_folder = |folder: &Path| open(format!("file://{}", folder.display()));
         let current = open_with(journal.url.clone(), registry)?;
         let own_folder = LogLocation::from_url(&journal.url)?.as_folder().map(Path::canonicalize).transpose()?;
-        let mut others = Vec::from_iter(own_folder.is_some().then(|| open("bucket".to_owned())).transpose()?);
+        let mut others: Vec<_> =
+            own_folder.is_some().then(|| open("bucket".to_owned())).transpose()?.into_iter().collect();
         // Open the default log folder even if `log.url` points elsewhere. Opening it takes a lock that keeps other servers out of the whole
         // storage folder.
         let beside_blocks = settings.log_folder_beside_blocks();
@@ -65,7 +66,7 @@ impl Takeover {
         let own_disk = own_folder.filter(|folder| !is_beside_blocks(folder)).map(|folder| LogDisk::mark(folder, clock));
         let own_disk = own_disk.transpose()?;
         let (number, previous) = ServerRecord::newest(bucket).await?;
-        let mut disks = Vec::from_iter(own_disk.clone());
+        let mut disks: Vec<_> = own_disk.clone().into_iter().collect();
         for disk in previous.disks.iter().filter(|disk| own_disk.as_ref().is_none_or(|own| own.id != disk.id)) {
             disk.require_reachable()?;
             if !is_beside_blocks(&disk.folder) {
@@ -94,7 +95,7 @@ impl Takeover {
             .context("cannot start: the profiles left in write-ahead logs under a previous server name (ring.instance-id) cannot be recovered")?;
         if self.has_earlier_disks {
             match ingester.flush(None).await {
-                Ok(()) => self.ownership.record(Vec::from_iter(self.own_disk)).await?,
+                Ok(()) => self.ownership.record(self.own_disk.into_iter().collect::<Vec<_>>()).await?,
                 Err(error) => {
                     warn!(%error, "log.url has changed, and the profiles in the old write-ahead log could not be saved to long-term storage. Keep the old log's folder, fix the error, and restart the server to try again")
                 }

@@ -87,8 +87,8 @@ fn the_page_of_keys_is_up_to_date() {
     let page = package_dir().join("../../../docs/configuration.md");
     let all = show_one_name_per_limit(&stdout(&["--config.docs"]));
     let row = |key: &str| all.lines().find(|line| line.starts_with(&format!("| `{key}` |"))).expect(key);
-    let first = Vec::from_iter(FIRST_KEYS.split_whitespace().map(row)).join("\n");
-    let anchored = Vec::from_iter(all.lines().map(add_anchor)).join("\n");
+    let first = FIRST_KEYS.split_whitespace().map(row).collect::<Vec<_>>().join("\n");
+    let anchored = all.lines().map(add_anchor).collect::<Vec<_>>().join("\n");
     let expected = format!(
         "{PAGE_HEAD}## The first twenty keys\n\n| Key | Type | Default | Meaning |\n|---|---|---|---|\n{first}\n\n{anchored}\n"
     );
@@ -249,7 +249,7 @@ fn keys_of_pyroscope_get_their_counterpart_and_only_typos_get_a_guess() {
 #[test]
 fn the_table_of_pyroscope_names_only_keys_that_exist() {
     let table = std::fs::read_to_string(package_dir().join("../../foundation/config/src/pyroscope.rs")).unwrap();
-    let keys = Vec::from_iter(table.split("Key(\"").skip(1).filter_map(|rest| rest.split('"').next()));
+    let keys: Vec<_> = table.split("Key(\"").skip(1).filter_map(|rest| rest.split('"').next()).collect();
     let page = stdout(&["--config.docs"]).replace('_', "-");
     assert!(keys.len() > 20, "{keys:?}");
     for key in keys {

@@ -58,7 +58,7 @@ impl AccessTracker {
         if self.refused.len() > SENDERS_MAX {
             // When the list of refused clients is full, keep recent clients with a known token first. A flood of anonymous requests then
             // does not displace misconfigured agents.
-            let mut all = Vec::from_iter(std::mem::take(&mut self.refused));
+            let mut all: Vec<_> = std::mem::take(&mut self.refused).into_iter().collect();
             all.sort_by_key(|(sender, (at_ms, _))| (*at_ms < last_at_ms - HOUR_MS, sender.token.is_empty(), -at_ms));
             self.refused = all.into_iter().take(SENDERS_MAX * 3 / 4).collect();
         }
@@ -67,11 +67,9 @@ impl AccessTracker {
     /// Lists the senders that were refused in the last hour, the newest first.
     pub(crate) fn list_refused(&self, now_ms: i64) -> Vec<AccessDenialTally> {
         let recent = self.refused.iter().filter(|(_, (at_ms, _))| *at_ms >= now_ms - HOUR_MS);
-        let mut all = Vec::from_iter(recent.map(|(sender, &(last_at_ms, requests))| AccessDenialTally {
-            sender: sender.clone(),
-            last_at_ms,
-            requests,
-        }));
+        let mut all: Vec<_> = recent
+            .map(|(sender, &(last_at_ms, requests))| AccessDenialTally { sender: sender.clone(), last_at_ms, requests })
+            .collect();
         all.sort_by_key(|refused| -refused.last_at_ms);
         all
     }

@@ -63,7 +63,7 @@ pub(crate) async fn read_after(bucket: &Bucket, known: Option<u64>) -> Result<Ne
         },
     };
     let listed = bucket.list_after(FOLDER, known.map(key).as_deref()).await.map_err(to_status)?;
-    let mut versions = Vec::from_iter(listed.iter().filter_map(|entry| version_of(&entry.key)));
+    let mut versions: Vec<_> = listed.iter().filter_map(|entry| version_of(&entry.key)).collect();
     versions.sort_unstable();
     let mut new_changes =
         NewChanges { last_version: versions.iter().copied().fold(marked, u64::max), ..NewChanges::default() };

@@ -40,7 +40,9 @@ impl TenantsAndTokensSnapshot {
         let first_version = changes.first().map_or(0, |first| first.version);
         let id = changes.last().map(|last| last.id.clone()).unwrap_or_default();
         let directory = TenantDirectory::without_server(bucket, &SystemClock::shared())?;
-        changes.into_iter().for_each(|change| directory.apply(&mut directory.state.write(), change));
+        for change in changes {
+            directory.apply(&mut directory.state.write(), change);
+        }
         let Change { version, records, .. } = directory.snapshot();
         Ok(Self { version, id, first_version, records })
     }

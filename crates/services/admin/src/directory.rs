@@ -187,7 +187,9 @@ impl TenantDirectory {
             }
             Some(_) => {}
             None => {
-                changes.into_iter().for_each(|change| self.apply(&mut state, change));
+                for change in changes {
+                    self.apply(&mut state, change);
+                }
                 state.version = state.version.max(Some(last_version));
                 self.limits.lives().mark_tenant_removal_history_loaded();
             }
@@ -210,7 +212,9 @@ impl TenantDirectory {
             .tenants
             .extract_if(.., |name, _| !records.tenants.contains_key(name))
             .take(if is_snapshot { usize::MAX } else { 0 });
-        gone.for_each(|(name, _)| self.limits.set_overrides_from_admin_api(&name, &TenantRecord::default().limits));
+        for (name, _) in gone {
+            self.limits.set_overrides_from_admin_api(&name, &TenantRecord::default().limits);
+        }
         for name in state.records.tokens.keys().take_while(|_| is_snapshot) {
             records.tokens.entry(name.clone()).or_default();
         }
@@ -377,10 +381,17 @@ fn draft(
     }
     // If a new tenant takes the name of an erased one, move the erased tenant's record to a key such as `acme@0`. It remains there as proof
     // of the erasure.
-    let receipts = Vec::from_iter(records.tenants.iter().filter_map(|(name, record)| {
-        let ended = tenants.get(name).filter(|before| before.life < record.life)?;
-        Some((Records::receipt_key(name, ended.life), TenantRecord { state: TenantState::Removed, ..ended.clone() }))
-    }));
+    let receipts: Vec<_> = records
+        .tenants
+        .iter()
+        .filter_map(|(name, record)| {
+            let ended = tenants.get(name).filter(|before| before.life < record.life)?;
+            Some((
+                Records::receipt_key(name, ended.life),
+                TenantRecord { state: TenantState::Removed, ..ended.clone() },
+            ))
+        })
+        .collect();
     records.tenants.extend(receipts);
     let is_snapshot = state.since_snapshot >= SNAPSHOT_EVERY.max((tenants.len() + tokens.len()) / RECORDS_PER_CHANGE);
     let records = if is_snapshot { overlay(state.records.clone(), records) } else { records };

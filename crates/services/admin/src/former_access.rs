@@ -42,13 +42,13 @@ impl AdminService {
         if *tenant == TenantId::anonymous() {
             return Ok(BTreeSet::new());
         }
-        let mut holders = BTreeSet::from_iter(self.list_token_lines(tenant));
+        let mut holders: BTreeSet<_> = self.list_token_lines(tenant).into_iter().collect();
         let of_members = self.query_members::<Vec<(String, String)>>(MemberRequest::TokenLines(tenant.to_string()));
         holders.extend(of_members.await.into_iter().flatten());
         holders.extend(list_tokens_with_patterns(&self.deps.directory.state.read()));
 
         let parse = |(fingerprint, text): (String, String)| Some((fingerprint, TenantScope::parse(&text).ok()?));
-        let holders = Vec::from_iter(holders.into_iter().filter_map(parse).filter(|(_, scope)| scope.allows(tenant)));
+        let holders: Vec<_> = holders.into_iter().filter_map(parse).filter(|(_, scope)| scope.allows(tenant)).collect();
         let by_pattern =
             |scope: &TenantScope| matches!(scope, TenantScope::Some { names, .. } if !names.contains(tenant));
         let with_profiles = match holders.iter().any(|(_, scope)| by_pattern(scope)) {

@@ -66,7 +66,7 @@ impl ClusterBroadcastHandler for AdminService {
             }
             MemberRequest::UnflushedTenants => {
                 let tenants = (self.deps.list_unflushed_tenants)();
-                encode_cluster_message_as_json(&Vec::from_iter(tenants.iter().map(TenantId::as_str)))
+                encode_cluster_message_as_json(&tenants.iter().map(TenantId::as_str).collect::<Vec<_>>())
             }
             MemberRequest::TokenLines(tenant) => {
                 encode_cluster_message_as_json(&self.list_token_lines(&TenantId::parse(&tenant).map_err(to_status)?))
@@ -186,11 +186,11 @@ impl AdminService {
 
     pub(crate) async fn list_refused_senders(&self) -> Vec<AccessDenialTally> {
         let mut all = AccessTracker::default();
-        self.query_members::<Vec<AccessDenialTally>>(MemberRequest::RefusedSenders)
-            .await
-            .into_iter()
-            .flatten()
-            .for_each(|sender| all.add(sender));
+        for sender in
+            self.query_members::<Vec<AccessDenialTally>>(MemberRequest::RefusedSenders).await.into_iter().flatten()
+        {
+            all.add(sender);
+        }
         all.list_refused(self.now_ms())
     }
 
@@ -202,7 +202,7 @@ impl AdminService {
             .members
             .broadcast::<ClusterMemberHealth>(ClusterBroadcastTopic::Admin, &MemberRequest::Health)
             .await;
-        let mut answers = BTreeMap::from_iter(answers.into_iter().map(|answer| (answer.member, answer.result)));
+        let mut answers: BTreeMap<_, _> = answers.into_iter().map(|answer| (answer.member, answer.result)).collect();
         let unwell = |problem: String| ClusterMemberHealth {
             problem,
             runbook: "members.md#flamelakememberunhealthy".to_owned(),

@@ -73,7 +73,7 @@ fn redact(mut change: Change, current: &Records) -> Change {
         }
         None => is_about_erased || change.is_snapshot,
     };
-    let gone = BTreeSet::from_iter(change.records.tokens.extract_if(.., is_gone).map(|(key, _)| key));
+    let gone: BTreeSet<_> = change.records.tokens.extract_if(.., is_gone).map(|(key, _)| key).collect();
     let after_name = |key: &String| change.action.strip_prefix(&format!("token {}: ", name_of(key)));
     if let Some(rest) = gone.iter().find_map(after_name) {
         change.action = format!("token {ERASED}: {rest}");

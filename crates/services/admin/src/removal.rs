@@ -115,7 +115,7 @@ impl AdminService {
 
     /// Deletes all objects of the tenant, and returns their number.
     pub(crate) async fn delete_objects(&self, tenant: &TenantId) -> Result<usize, StatusError> {
-        let keys = Vec::from_iter(self.list_objects(tenant).await?.into_iter().map(|entry| entry.key));
+        let keys: Vec<_> = self.list_objects(tenant).await?.into_iter().map(|entry| entry.key).collect();
         // The tenant's name may have been reused since the erasure began, and the new tenant's objects must not be deleted. Sending
         // `Forget` to the cluster members fails if the name was reused. It is sent after the listing, so its success proves that all listed
         // objects belong to the erased tenant.

@@ -127,7 +127,9 @@ impl AdminService {
                 || limits.overrides().values().any(|own| own.max_stored_bytes.0 > 0)
             {
                 let sizes = self.read_stored_bytes(true).await;
-                self.deps.meters.iter().for_each(|meter| meter.record_stored_bytes(&sizes));
+                for meter in &self.deps.meters {
+                    meter.record_stored_bytes(&sizes);
+                }
             }
             self.sleep(POLL_INTERVAL.min(self.deps.cleanup_interval)).await;
         }
@@ -187,9 +189,15 @@ impl AdminService {
     pub(crate) async fn count_tenants(&self, counted: &mut BTreeSet<TenantId>) -> Result<(), StatusError> {
         let directory = &self.deps.directory;
         let end_day = self.first_open_day();
-        let mut due = BTreeSet::from_iter(
-            self.deps.catalog.tenants().await.map_err(to_status)?.into_iter().filter(|tenant| self.owns(tenant)),
-        );
+        let mut due: BTreeSet<_> = self
+            .deps
+            .catalog
+            .tenants()
+            .await
+            .map_err(to_status)?
+            .into_iter()
+            .filter(|tenant| self.owns(tenant))
+            .collect();
         // A merge or a suspended process can write objects after the tenant was erased. Delete these too.
         for tenant in due.iter().filter(|tenant| directory.state_of(tenant) == Ok(TenantState::Removed)) {
             self.record_outcome("removal", self.delete_objects(tenant).await.map(drop));
@@ -208,7 +216,7 @@ impl AdminService {
         due.retain(|tenant| {
             !counted.contains(tenant) && directory.state_of(tenant).is_ok_and(|state| state != TenantState::Erasing)
         });
-        for some in Vec::from_iter(due).chunks(TENANTS_AT_ONCE) {
+        for some in due.into_iter().collect::<Vec<_>>().chunks(TENANTS_AT_ONCE) {
             let outcomes = join_all(some.iter().map(|tenant| self.visit_daily(tenant, &meters, end_day))).await;
             counted.extend(
                 some.iter()

@@ -153,7 +153,8 @@ impl AdminService {
         }
         // A compactor that has just started has not visited all its tenants yet.
         for some in unreported.chunks(CATALOGS_AT_ONCE) {
-            let are_empty = join_all(Vec::from_iter(some.iter().map(|tenant| self.has_empty_catalog(tenant)))).await;
+            let are_empty =
+                join_all(some.iter().map(|tenant| self.has_empty_catalog(tenant)).collect::<Vec<_>>()).await;
             empty
                 .extend(some.iter().zip(are_empty).filter(|(_, is_empty)| *is_empty).map(|(tenant, _)| tenant.clone()));
         }

@@ -47,7 +47,7 @@ impl AdminService {
         let stored = async {
             let Some(tenant) = only else { return self.deps.catalog.tenants().await.map_err(to_status) };
             let folders = self.bucket.list_folders(&format!("tenants/{tenant}/")).await.map_err(to_status)?;
-            Ok(Vec::from_iter(folders.first().map(|_| tenant.clone())))
+            Ok(folders.first().map(|_| tenant.clone()).into_iter().collect::<Vec<_>>())
         };
         let (stored, meters, sizes, senders) = futures::join!(
             stored,
@@ -80,21 +80,22 @@ impl AdminService {
                     .chain(directory.limits.tenants_with_overrides()),
             ),
         }
-        let mut auth_refusals = BTreeMap::from_iter(
-            senders
-                .into_iter()
-                .rev()
-                .map(|refused| (refused.sender.tenant, (refused.last_at_ms, refused.sender.reason))),
-        );
+        let mut auth_refusals: BTreeMap<_, _> = senders
+            .into_iter()
+            .rev()
+            .map(|refused| (refused.sender.tenant, (refused.last_at_ms, refused.sender.reason)))
+            .collect();
         let row = |tenant: TenantId| {
             let TenantRecord { life, state, title, removal, .. } = directory.find_tenant(&tenant).unwrap_or_default();
             let limits = directory.limits.for_tenant(&tenant);
             let mut work = ServiceUsageCounters::default();
-            meters
+            for own in meters
                 .remove(&TenantLife { tenant: tenant.clone(), number: life }.to_string())
                 .unwrap_or_default()
                 .values()
-                .for_each(|own| work.add(own));
+            {
+                work.add(own);
+            }
             let refusal = work
                 .last_refusal
                 .max(auth_refusals.remove(tenant.as_str()))
@@ -219,7 +220,9 @@ impl AdminService {
                 record.title.clear();
                 record.limits.clear();
             }
-            patch.title.iter().for_each(|title| record.title.clone_from(title));
+            for title in &patch.title {
+                record.title.clone_from(title);
+            }
             record.limits.retain(|name, _| !limits.contains_key(name.as_str()));
             record.limits.extend(limits.iter().filter_map(|(name, text)| Some(((*name).to_owned(), text.clone()?))));
             self.deps
@@ -235,7 +238,7 @@ impl AdminService {
             PutMode::Replace => "create or replace",
         };
         let words = [verb.to_owned()].into_iter().chain(patch.title.as_ref().map(|_| "title".to_owned()));
-        let action = Vec::from_iter(words.chain(set)).join(" ");
+        let action = words.chain(set).collect::<Vec<_>>().join(" ");
         self.change_tenant(by, &action, tenant, &edit).await?;
         if sets_retention {
             // If upgrading the catalog's format fails, only log the error. The new retention is already stored, and the upgrade is tried

@@ -62,7 +62,7 @@ async fn a_lost_change_lets_no_request_in_and_stops_the_retention() {
         add_a_day(&running).await;
     }
     running.write_version_marker().await.unwrap();
-    let keys = Vec::from_iter(bucket.list("admin/").await.unwrap().into_iter().map(|entry| entry.key));
+    let keys: Vec<_> = bucket.list("admin/").await.unwrap().into_iter().map(|entry| entry.key).collect();
     let is_closed = async || {
         let fresh = open(&bucket);
         let is_closed = fresh.refresh().await.is_err();
@@ -129,7 +129,9 @@ async fn a_life_outlasts_a_release_that_drops_the_field() {
     }
     // Release 0.2.0 writes snapshots without the field `life`.
     let mut snapshot = running.snapshot();
-    snapshot.records.tenants.values_mut().for_each(|record| record.life = 0);
+    for record in snapshot.records.tenants.values_mut() {
+        record.life = 0;
+    }
     snapshot.version += 1;
     assert!(crate::changes::append(&bucket, &mut snapshot).await.unwrap());
     for (directory, endings) in [(running, 11), (open(&bucket), 0)] {

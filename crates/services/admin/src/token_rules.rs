@@ -167,7 +167,7 @@ pub(crate) fn find_token<'r>(
         // Prefer the operator's token, so that an operator's command keeps working when a customer picks the same name.
         [(key, token), ..] if key == name => Ok((key, token)),
         _ => {
-            let owners = Vec::from_iter(namesakes.iter().map(|(_, token)| token.tenants.join(",")));
+            let owners: Vec<_> = namesakes.iter().map(|(_, token)| token.tenants.join(",")).collect();
             let why = format!("several tokens have the name {name:?}: add --for with one of {}", owners.join(" "));
             Err(StatusError::new(ErrorCode::FailedPrecondition, why))
         }
@@ -186,7 +186,7 @@ pub(crate) fn one_token(key: &str, record: TokenRecord) -> Records {
 
 /// Splits a comma-separated list of tenants or permissions, and sorts it, so that two lists can be compared.
 pub(crate) fn to_sorted_list(joined: &impl ToString) -> Vec<String> {
-    let mut list = Vec::from_iter(joined.to_string().split(',').map(str::to_owned));
+    let mut list: Vec<_> = joined.to_string().split(',').map(str::to_owned).collect();
     list.sort_unstable();
     list.dedup();
     list

@@ -45,7 +45,10 @@ impl AdminService {
                 .put(&key, encode_cluster_message_as_json(&self.read_uses(&old).await?).into())
                 .await
                 .map_err(to_status)?;
-            self.bucket.delete_all(&Vec::from_iter(old.into_iter().map(|entry| entry.key))).await.map_err(to_status)?;
+            self.bucket
+                .delete_all(&old.into_iter().map(|entry| entry.key).collect::<Vec<_>>())
+                .await
+                .map_err(to_status)?;
         }
         Ok(())
     }

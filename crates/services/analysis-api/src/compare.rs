@@ -188,7 +188,9 @@ impl AnalysisApi {
         self.kept_paths.keep(subject, paths);
         // A tenant may have been removed, and cleared from the caches, while its comparison ran.
         if self.frontend.list_tenant_lives(request) != subject.lives {
-            request.tenants.iter().for_each(|tenant| self.evict_tenant_caches(tenant));
+            for tenant in request.tenants.iter() {
+                self.evict_tenant_caches(tenant);
+            }
         }
     }
 
@@ -203,7 +205,7 @@ impl AnalysisApi {
             filter: SampleFilterInput::default(),
             ..range.clone()
         };
-        let ranges = inputs.map(|ranges| Vec::from_iter(ranges.iter().map(to_cpu_time)));
+        let ranges = inputs.map(|ranges| ranges.iter().map(to_cpu_time).collect::<Vec<_>>());
         let reads = ranges
             .each_ref()
             .map(|ranges| SideReader::read_coverage(&self.frontend, request, ranges, choose_detail(inputs)));

@@ -61,14 +61,16 @@ impl PerQuerySymbolTableLookup {
     /// them.
     pub(crate) async fn find_tables(&self, build_ids: &[Arc<str>]) -> Result<TableList, StatusError> {
         let mut tables = TableList::default();
-        let ids = BTreeSet::from_iter(build_ids.iter().filter_map(|id| BuildId::from_mapping(id)));
+        let ids: BTreeSet<_> = build_ids.iter().filter_map(|id| BuildId::from_mapping(id)).collect();
         let Some(symboliser) = self.symboliser.as_ref().filter(|_| !ids.is_empty()) else { return Ok(tables) };
         let age_max = if self.is_background { BACKGROUND_AGE_MAX } else { Duration::ZERO };
         let known = self.known.get_or_try_init(|| symboliser.listing_cache().get_within(&self.tenant, age_max)).await?;
         let (listed, missing): (Vec<BuildId>, Vec<BuildId>) = ids.into_iter().partition(|id| known.contains(id));
-        missing.iter().for_each(|id| symboliser.request_fetch(&self.tenant, id));
+        for id in &missing {
+            symboliser.request_fetch(&self.tenant, id);
+        }
         for ids in listed.chunks(READS_MAX) {
-            let versions = try_join_all(Vec::from_iter(ids.iter().map(|id| known.version_of(id)))).await?;
+            let versions = try_join_all(ids.iter().map(|id| known.version_of(id)).collect::<Vec<_>>()).await?;
             tables.0.extend(ids.iter().zip(versions).filter_map(|(id, version)| Some((id.clone(), version?))));
         }
         Ok(tables)

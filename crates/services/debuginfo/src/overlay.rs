@@ -165,7 +165,9 @@ impl NameLayer {
         // The stored symbols may have gained functions since the last call. Shift the ids of the functions from debug information, so that
         // they stay above the ids of the stored functions.
         let shift = first_function - self.first_function;
-        self.lines.iter_mut().for_each(|line| line.function += shift);
+        for line in &mut self.lines {
+            line.function += shift;
+        }
         self.first_function = first_function;
         found
     }
@@ -200,7 +202,9 @@ impl NameLayer {
 
     /// Step 3 of adding names for new stacks: adds these stacks to the function tree.
     pub(crate) async fn add_stacks(&mut self, base: &dyn SymbolSource, locations: &[NewLocation]) {
-        locations.iter().for_each(|at| self.add_path(base, *at));
+        for at in locations {
+            self.add_path(base, *at);
+        }
         for stack in self.stack_count()..base.stack_count() {
             let parent = base.stack_parent(stack) as usize;
             let Location { path, has_function, .. } = self.get(base.stack_location(stack));
@@ -221,7 +225,7 @@ impl NameLayer {
     fn add_path(&mut self, base: &dyn SymbolSource, at: NewLocation) {
         let own_name =
             |line: &FunctionAndLineNumber| self.functions[(line.function - self.first_function) as usize].name;
-        let mut names = Vec::from_iter(self.lines_of(at.location).iter().map(own_name));
+        let mut names: Vec<_> = self.lines_of(at.location).iter().map(own_name).collect();
         names
             .extend(base.location(at.location).lines.iter().map(|line| self.intern(base.function(line.function).name)));
         let has_function = !names.is_empty();

@@ -194,7 +194,7 @@ impl Symboliser {
             let Some(table) = self.table(tenant, &id, upload).await? else { continue };
             let mut matches = Vec::new();
             for (path, numbers) in scripts {
-                let addresses = Vec::from_iter(numbers.iter().flat_map(|at| list_addresses(&frames[*at])));
+                let addresses: Vec<_> = numbers.iter().flat_map(|at| list_addresses(&frames[*at])).collect();
                 let mut places = vec![None; addresses.len()];
                 let mut keep = |at: usize, frame: FrameView<'_>| {
                     let declared = (frame.system_name != frame.function).then(|| frame.system_name.to_owned());

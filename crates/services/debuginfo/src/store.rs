@@ -195,7 +195,7 @@ impl Store {
         id: &BuildId,
         listed: &StoredObjects,
     ) -> Result<(), StatusError> {
-        let keys = Vec::from_iter(listed.uses.iter().map(|name| key(tenant, id, &format!("{USES}{name}"))));
+        let keys: Vec<_> = listed.uses.iter().map(|name| key(tenant, id, &format!("{USES}{name}"))).collect();
         self.bucket.delete_all(&keys).await.map_err(status)
     }
 

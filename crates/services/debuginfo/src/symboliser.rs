@@ -125,7 +125,7 @@ impl Symboliser {
     pub async fn evict_tenant(&self, tenant: &TenantId) {
         self.inner.known.invalidate(tenant);
         let keys = self.inner.tables.iter().map(|(key, _)| key);
-        for key in Vec::from_iter(keys.filter(|key| key.0.tenant == *tenant)) {
+        for key in keys.filter(|key| key.0.tenant == *tenant).collect::<Vec<_>>() {
             self.inner.tables.invalidate(&*key).await;
         }
         self.inner.tables.run_pending_tasks().await;

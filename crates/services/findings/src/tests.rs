@@ -444,8 +444,8 @@ async fn a_retention_that_is_corrected_within_the_grace_period_erases_nothing() 
             world.clock.advance(DAY / 24);
         }
         let shown = findings.load_retained(&world.tenant).await.unwrap();
-        let states = Vec::from_iter(shown.findings.iter().map(|stored| stored.finding.state));
-        (states, Vec::from_iter(shown.releases.iter().map(|stored| stored.release.verdict)))
+        let states: Vec<_> = shown.findings.iter().map(|stored| stored.finding.state).collect();
+        (states, shown.releases.iter().map(|stored| stored.release.verdict).collect::<Vec<_>>())
     };
     // The wait begins again after each correction.
     for _ in 0..2 {

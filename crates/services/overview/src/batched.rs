@@ -57,7 +57,7 @@ impl BatchedQueries {
             for pending in batch {
                 groups.entry(self.make_key(&pending.query)).or_default().push(pending);
             }
-            let answers = Vec::from_iter(groups.into_iter().map(|(key, group)| self.answer(key, group)));
+            let answers: Vec<_> = groups.into_iter().map(|(key, group)| self.answer(key, group)).collect();
             stream::iter(answers).buffer_unordered(AT_ONCE).count().await;
         }
     }
@@ -78,7 +78,7 @@ impl BatchedQueries {
 
     /// Returns the pending queries that must be asked alone, so that one service that is too large or damaged does not fail the others.
     async fn answer_jointly(&self, group: Vec<PendingQuery>) -> Vec<PendingQuery> {
-        let queries = Vec::from_iter(group.iter().map(|pending| &pending.query));
+        let queries: Vec<_> = group.iter().map(|pending| &pending.query).collect();
         let Some(batched) = join_queries(&queries) else { return group };
         let parts = match self.run(batched).await {
             Ok(result) => split_result(&queries, result),

@@ -99,8 +99,12 @@ async fn read_overview(
     let mut overview = Box::pin(api.overview(&request, &selector, range.0, range.1, findings)).await?;
     overview.notes.splice(0..0, note);
     if let [owner] = request.shown_tenants() {
-        overview.findings.iter_mut().for_each(|finding| finding.tenant = owner.tenant.to_string());
-        overview.releases.iter_mut().for_each(|release| release.set_tenant(owner.tenant.as_str()));
+        for finding in &mut overview.findings {
+            finding.tenant = owner.tenant.to_string();
+        }
+        for release in &mut overview.releases {
+            release.set_tenant(owner.tenant.as_str());
+        }
     }
     Ok(overview)
 }

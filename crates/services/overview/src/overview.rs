@@ -219,7 +219,7 @@ fn limit_kinds<T>(kinds: &mut Vec<T>, title: impl Fn(&T) -> String) -> Option<Qu
 async fn read_sections<'a>(sources: &[KindProfiles<'a>]) -> Result<Vec<Section<'a>>, StatusError> {
     let mut sections = Vec::new();
     for some in sources.chunks(KINDS_AT_ONCE) {
-        let reads = Vec::from_iter(some.iter().map(|source| Box::pin(Section::read(source))));
+        let reads: Vec<_> = some.iter().map(|source| Box::pin(Section::read(source))).collect();
         sections.extend(try_join_all(reads).await?);
     }
     Ok(sections)
@@ -254,7 +254,7 @@ async fn add_leads<'a>(
     }
     overview.notes.extend(found.to_note());
 
-    let histories = Vec::from_iter(found.histories.iter().map(Arc::as_ref));
+    let histories: Vec<_> = found.histories.iter().map(Arc::as_ref).collect();
     let has_past =
         histories.iter().any(|it| !it.days.is_empty() || it.today.find_profiled_time().length_ms() > HOUR_MS);
     if !has_past && verdicts.iter().all(|verdict| verdict.kind() != LeadKind::Waiting) {
@@ -270,7 +270,7 @@ async fn add_leads<'a>(
 
 /// Finds the lock for which a new service has waited since its first profile. It gets no badge, because it may be usual.
 fn find_standing_lock(sections: &[Section<'_>]) -> Option<Lead> {
-    let measured = Vec::from_iter(sections.iter().map(|section| (&section.source, &section.measured)));
+    let measured: Vec<_> = sections.iter().map(|section| (&section.source, &section.measured)).collect();
     let lead = find_waits(&measured).into_iter().find(|wait| wait.is_for_lock)?.hint;
     Some(Lead {
         text: format!("{} There are no earlier profiles that could show whether this is usual.", lead.text),
@@ -299,10 +299,12 @@ impl<'a> Section<'a> {
         } else {
             1.0
         };
-        before.functions.iter_mut().for_each(|function| function.value *= scale);
+        for function in &mut before.functions {
+            function.value *= scale;
+        }
         let excess = candidate.value - scale * baseline.value;
-        let functions =
-            Vec::from_iter(list_grown_functions(&before.functions, &after.functions, excess).into_iter().take(ROWS));
+        let functions: Vec<_> =
+            list_grown_functions(&before.functions, &after.functions, excess).into_iter().take(ROWS).collect();
         let is_one_of_several = sides.is_of_one_pod && !describe_scope(&self.measured.totals.total()).is_empty();
         let scope = if is_one_of_several { " in one pod" } else { describe_scope(&candidate) };
         let heading = if functions.is_empty() { String::new() } else { format!("What grew{scope}") };
@@ -323,7 +325,7 @@ impl<'a> Section<'a> {
         let total = totals.total();
         let timestamps = totals.readings.timestamps();
         let series = totals.unbroken_values_by_time_step(None);
-        let mut own = Vec::from_iter(verdicts.iter().chain(verdicts.iter().flat_map(|verdict| &verdict.companions)));
+        let mut own: Vec<_> = verdicts.iter().chain(verdicts.iter().flat_map(|verdict| &verdict.companions)).collect();
         own.retain(|verdict| verdict.measure.kind == self.source.kind.name);
         let (drawn, mut deviations): (Vec<&Verdict>, Vec<_>) =
             own.iter().filter_map(|it| Some((*it, BaselineDeviation::from_verdict(it, &timestamps, &series)?))).unzip();
@@ -388,8 +390,8 @@ fn rank_values<'a>(costs: impl Iterator<Item = &'a (String, EndpointOrPodCostSha
     for (value, cost) in costs {
         by_value.entry(value).or_default().push(cost.clone());
     }
-    let mut rows =
-        Vec::from_iter(by_value.into_iter().map(|(value, costs)| EndpointOrPodCosts { value: value.clone(), costs }));
+    let mut rows: Vec<_> =
+        by_value.into_iter().map(|(value, costs)| EndpointOrPodCosts { value: value.clone(), costs }).collect();
     let largest_share = |row: &EndpointOrPodCosts| row.costs.iter().map(|cost| cost.share).fold(0.0, f64::max);
     rows.sort_by(|one, other| largest_share(other).total_cmp(&largest_share(one)));
     rows.truncate(ROWS);

@@ -43,7 +43,7 @@ impl MetadataQuery {
         request: &Request,
     ) -> Result<Option<Vec<(SelectedMetric, Selection)>>, StatusError> {
         let selectors = self.selectors.iter().map(|matchers| Selector::from_matchers(matchers.clone()).to_string());
-        let request = &request.narrow_to_any(&Vec::from_iter(selectors));
+        let request = &request.narrow_to_any(&selectors.into_iter().collect::<Vec<_>>());
         let Some(range) = api.frontend.checked_range(request, self.start, self.end).await? else { return Ok(None) };
         let mut all = Vec::new();
         for selector in &self.selectors {

@@ -95,7 +95,9 @@ impl<'a> ProfileSource<'a> {
         let mut value_kinds = self.value_kinds(selected, range).await?;
         match load.usage.demand {
             Some(demand) => {
-                value_kinds::apply_demand(&mut value_kinds, demand)?.into_iter().for_each(|warning| self.warn(warning))
+                if let Some(warning) = value_kinds::apply_demand(&mut value_kinds, demand)? {
+                    self.warn(warning);
+                }
             }
             None if value_kinds.values().all(|value_kind| *value_kind == AmountOrState::Amount) => {
                 return self.add(all, self.load_metric(selected, load).await?);

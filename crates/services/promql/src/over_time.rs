@@ -102,7 +102,9 @@ impl Windows {
     pub(crate) fn any(&self, steps: EvaluationTimes, budget: &Budget) -> Result<Vec<bool>, StatusError> {
         let mut any = vec![false; steps.count];
         for series in &self.columns(steps, budget, |_, points| points.last().map(|_| 1.0))? {
-            any.iter_mut().zip(&series.values).for_each(|(any, value)| *any |= value.is_some());
+            for (any, value) in any.iter_mut().zip(&series.values) {
+                *any |= value.is_some();
+            }
         }
         Ok(any)
     }

@@ -223,7 +223,7 @@ impl PyroscopeApi {
     pub(crate) async fn time_span(&self, request: &Request) -> Result<Option<TimeRange>, StatusError> {
         let mut whole = None;
         for some in request.split_by_tenant(&Selector::all()).chunks(TENANTS_AT_ONCE) {
-            let spans = try_join_all(Vec::from_iter(some.iter().map(|own| self.time_span_of_tenant(own)))).await?;
+            let spans = try_join_all(some.iter().map(|own| self.time_span_of_tenant(own)).collect::<Vec<_>>()).await?;
             whole = spans.into_iter().fold(whole, TimeRange::covering_both);
         }
         Ok(whole)

@@ -102,7 +102,7 @@ impl HourlySums {
     /// Returns a notice for the user on how hourly sums affect a query of the given range, or `None` if the range has no such sums.
     pub fn describe(&self, start: i64, end: i64, selector: &Selector, group_by: &[String]) -> Option<String> {
         // As in `widen`, a range that ends exactly on the hour does not include the hour that begins there.
-        let blocks = Vec::from_iter(self.during(start, end.saturating_sub(1).max(start)));
+        let blocks: Vec<_> = self.during(start, end.saturating_sub(1).max(start)).collect();
         let border = self.0.iter().map(|block| block.whole_hours().1 + 1).max().filter(|_| !blocks.is_empty())?;
         let mut text = format!("Before {}, profiles are stored as sums of whole hours", format_rfc_3339(border));
         if !reads_hourly_sums(selector) {
@@ -141,8 +141,8 @@ pub(crate) fn reads_hourly_sums(selector: &Selector) -> bool {
 
 /// Quotes the first few label names, escapes them to ASCII, and joins them with "or". Returns `None` for an empty list.
 fn list<'a>(names: impl Iterator<Item = &'a str>) -> Option<String> {
-    let quote = |name: &str| format!("\"{}\"", String::from_iter(name.chars().take(NAME_CHARS_MAX)).escape_default());
-    let names = Vec::from_iter(BTreeSet::from_iter(names).into_iter().take(NAMES_MAX).map(quote));
+    let quote = |name: &str| format!("\"{}\"", name.chars().take(NAME_CHARS_MAX).collect::<String>().escape_default());
+    let names: Vec<_> = names.into_iter().collect::<BTreeSet<_>>().into_iter().take(NAMES_MAX).map(quote).collect();
     (!names.is_empty()).then(|| names.join(" or "))
 }
 

@@ -50,7 +50,7 @@ pub struct RequestLimits {
 
 impl FromIterator<TenantLimits> for RequestLimits {
     fn from_iter<I: IntoIterator<Item = TenantLimits>>(each: I) -> Self {
-        let each = Vec::from_iter(each);
+        let each: Vec<_> = each.into_iter().collect();
         let widest = each.iter().map(|own| own.limits.clone()).reduce(QueryLimits::wider);
         Self { widest: widest.unwrap_or_else(QueryLimits::unlimited), each }
     }

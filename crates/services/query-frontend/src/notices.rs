@@ -54,7 +54,7 @@ impl Notices {
 
     /// Lists the data that was left out so far, such as damaged blocks, in sorted order.
     pub fn list_excluded(&self) -> Vec<String> {
-        BTreeSet::from_iter(self.list_excluded_by_query()).into_iter().collect()
+        self.list_excluded_by_query().into_iter().collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     /// Like [`Self::list_excluded`], but in the order of the queries, and with an entry for each query that has left the data out.

@@ -36,7 +36,7 @@ impl Owners {
     /// Returns a note if one name stands for the services of several tenants. A selection of many services is meant as a sum anyway.
     fn note_namesakes(&self) -> Option<QueryResultCaveat> {
         let service = self.services.first().filter(|_| self.services.len() == 1 && self.tenants.len() > 1)?;
-        let tenants = join_first_names(&Vec::from_iter(&self.tenants));
+        let tenants = join_first_names(&self.tenants.iter().collect::<Vec<_>>());
         let text = format!(
             "Several tenants have a service {service:?}, and each counts as an environment of it: {tenants}. If these are different programs, select one by the label {TENANT_ID}."
         );
@@ -129,7 +129,8 @@ impl QueryFrontend {
         let selection = Selection { profile_type: None, selector: selector.clone(), range };
         let names = Vec::from([SERVICE_NAME, TENANT_ID].map(str::to_owned));
         let sets: BTreeSet<Labels> = self.execute(request, Query::new(selection, kind::LabelSets { names })).await?;
-        let list_values = |name: &str| BTreeSet::from_iter(sets.iter().map(|set| set.value_or_empty(name).to_owned()));
+        let list_values =
+            |name: &str| sets.iter().map(|set| set.value_or_empty(name).to_owned()).collect::<BTreeSet<_>>();
         Ok(Owners { selector, services: list_values(SERVICE_NAME), tenants: list_values(TENANT_ID) })
     }
 }

@@ -63,7 +63,7 @@ impl RangeClamp {
         let check = |own: &TenantLimits| {
             Some(Self { tenant: Some(own.tenant.clone()), ..Self::check(start, end, now, &own.limits)? })
         };
-        let cuts = Vec::from_iter(tenants.iter().filter_map(check));
+        let cuts: Vec<_> = tenants.iter().filter_map(check).collect();
         let shortest = cuts.iter().min_by_key(|cut| cut.lookback)?;
         Some(Self { other_tenants: cuts.len() - 1, ..shortest.clone() })
     }

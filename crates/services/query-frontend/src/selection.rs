@@ -200,13 +200,17 @@ impl<'a> ResolvedSelection<'a> {
 
     /// Replaces the weight of each group of profiles with the result of calling `change` on it.
     pub fn reweigh(&mut self, change: impl Fn(f64) -> f64) {
-        self.groups.iter_mut().for_each(|group| group.factor = change(group.factor));
+        for group in &mut self.groups {
+            group.factor = change(group.factor);
+        }
     }
 
     /// Returns a copy in which `change` has edited the filter on samples, in every group of equally weighted profiles.
     pub fn refilter(&self, change: impl Fn(&mut SampleFilter)) -> Self {
         let mut changed = self.clone();
-        changed.groups.iter_mut().for_each(|group| change(&mut group.filter));
+        for group in &mut changed.groups {
+            change(&mut group.filter);
+        }
         changed
     }
 
@@ -389,7 +393,7 @@ impl<'a> ResolvedSelection<'a> {
         max_nodes: Option<usize>,
         sum: i64,
     ) -> Result<Option<FlameGraphWithUnitFactor>, StatusError> {
-        let factors = Vec::from_iter(self.groups.iter().map(|group| group.factor));
+        let factors: Vec<_> = self.groups.iter().map(|group| group.factor).collect();
         // Scale the weights to integers. The search for the heaviest nodes then adds exactly, so ties do not depend on the order of
         // addition. `scale` converts the result back.
         let Some(IntegerWeights { weights, scale }) = approximate_weights_as_integers(&factors, sum) else {

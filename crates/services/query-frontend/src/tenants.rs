@@ -90,7 +90,7 @@ impl Request {
     }
 
     fn list_read_tenants(&self, selector: &Selector) -> Vec<&TenantLimits> {
-        let mut selected = Vec::from_iter(self.limits.each.iter().filter(|own| is_selected(own, selector)));
+        let mut selected: Vec<_> = self.limits.each.iter().filter(|own| is_selected(own, selector)).collect();
         if let Some(TenantLimits { tenant, .. }) = selected.get(TENANTS_MAX) {
             let note = format!("the tenants from {tenant} on, because a query reads at most {TENANTS_MAX} tenants");
             self.notices.record_excluded(vec![note]);
@@ -101,7 +101,7 @@ impl Request {
 
     /// A request always has a tenant. So it stays as it is if none would be left, and its selector then matches nothing.
     pub fn keep_tenants(&self, keep: impl Fn(&TenantLimits) -> bool) -> Self {
-        let kept = Vec::from_iter(self.limits.each.iter().filter(|own| keep(own)));
+        let kept: Vec<_> = self.limits.each.iter().filter(|own| keep(own)).collect();
         if kept.is_empty() || kept.len() == self.tenants.len() {
             return self.clone();
         }
@@ -126,8 +126,8 @@ mod tests {
 
     #[test]
     fn the_limit_on_tenants_counts_only_the_selected_ones() {
-        let tenants =
-            Vec::from_iter((0..=TENANTS_MAX).map(|number| TenantId::parse(&format!("t{number:05}")).unwrap()));
+        let tenants: Vec<_> =
+            (0..=TENANTS_MAX).map(|number| TenantId::parse(&format!("t{number:05}")).unwrap()).collect();
         let api = api_with_results(Limits::default(), Query::empty_result);
         let request = api.begin_request(&tenants, false, Notices::default());
         assert_eq!(request.list_read_limits(&Selector::all().with_equal(TENANT_ID, "t10000")).len(), 1);

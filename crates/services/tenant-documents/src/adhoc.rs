@@ -250,7 +250,8 @@ fn build_response(
     } else {
         String::new()
     };
-    let mut notes = Vec::from_iter(chosen.is_estimated.then(|| QueryResultCaveat::for_estimated_stacks().text));
+    let mut notes: Vec<_> =
+        chosen.is_estimated.then(|| QueryResultCaveat::for_estimated_stacks().text).into_iter().collect();
     if are_related_profile_types(conventional_profile_type_id("cpu"), &chosen.profile_type.to_string()) {
         notes.extend(chosen.is_from_wall_clock.then(|| note_cpu_time_from_wall_clock().text));
         notes.extend(list_cpu_waste_advice(&chosen.tree));

@@ -364,8 +364,8 @@ impl BlockMeta {
             }
             types.insert(id);
         }
-        let services = Vec::from_iter(self.service_names());
-        let types = Vec::from_iter(types);
+        let services: Vec<_> = self.service_names().into_iter().collect();
+        let types: Vec<_> = types.into_iter().collect();
         BlockSummary {
             partitions: self.partitions.len(),
             services: services.len(),

@@ -88,7 +88,7 @@ async fn measure_shards(ingesters: u64) {
         let range =
             |at| WriteAheadLogRange::new(format!("ingester-{at}/{}", all.ulid), day * 345_600, (day + 1) * 345_600);
         let entry = |(number, shard): (u64, &BlockMeta)| {
-            let log_ranges = Vec::from_iter((0..ingesters).map(range)).into();
+            let log_ranges = (0..ingesters).map(range).collect::<Vec<_>>().into();
             let sources = (100..112).map(id).collect();
             Arc::new(BlockMeta { ulid: id(number), log_ranges, sources, ..shard.clone() })
         };

@@ -77,7 +77,9 @@ impl CatalogStore {
             let add: Vec<_> = blocks.extract_if(.., |meta| meta.log_ranges == ranges).collect();
             let ids: Vec<Ulid> = add.iter().map(|meta| meta.ulid).collect();
             if let CatalogCommitOutcome::Committed(_) = self.commit(tenant, Commit::for_flush(add)).await? {
-                ids.iter().for_each(|block| self.report_adoption(tenant, *block));
+                for block in &ids {
+                    self.report_adoption(tenant, *block);
+                }
                 adopted.extend(ids);
             }
         }

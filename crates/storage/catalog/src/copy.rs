@@ -163,7 +163,9 @@ impl CatalogState {
     /// `None`, the block is only removed.
     pub fn replace_block(&mut self, block: Ulid, replacement: Option<&Arc<BlockMeta>>) {
         self.blocks.remove(&block);
-        replacement.into_iter().for_each(|meta| self.insert(meta));
+        if let Some(meta) = replacement {
+            self.insert(meta);
+        }
     }
 
     /// Like [`CatalogStore::detect_loss_since_backup`], but compares only the two states and reads no commits. It can therefore also

@@ -78,7 +78,11 @@ async fn each_profile(
     mut found: impl FnMut([u8; 16]) + Send,
 ) -> Result<(), ReadError> {
     let series: Vec<u32> = (0..reader.read_partition_series(part).await?.len() as u32).collect();
-    let mut sink = |_: u32, rows: &[ProfileRow]| rows.iter().for_each(|row| found(row.id.0));
+    let mut sink = |_: u32, rows: &[ProfileRow]| {
+        for row in rows {
+            found(row.id.0);
+        }
+    };
     reader.read_profile_rows(part, &series, TimestampNs(i64::MIN), TimestampNs(i64::MAX), &mut sink).await?;
     reader.evict_partition(part);
     Ok(())

@@ -174,7 +174,7 @@ impl CatalogStore {
         deletes: &'a [FencedDelete],
         meta: &BlockMeta,
     ) -> Result<Vec<&'a FencedDelete>, ReadError> {
-        let mut deletes = Vec::from_iter(deletes);
+        let mut deletes: Vec<_> = deletes.iter().collect();
         deletes.retain(|delete| delete.fence.applies_to(meta) && delete.predicate.may_match(meta));
         if deletes.is_empty() {
             return Ok(deletes);

@@ -320,7 +320,9 @@ impl CatalogStore {
             self.inner.metrics.damaged_objects.inc();
             error!(%tenant, key, reason, "the catalog is damaged. This list of the tenant's blocks is repaired from the blocks in the bucket automatically; check the result with `flamelake admin catalog verify`");
         }
-        audit.adoptable.iter().for_each(|meta| self.report_adoption(tenant, meta.ulid));
+        for meta in &audit.adoptable {
+            self.report_adoption(tenant, meta.ulid);
+        }
         for block in &audit.displaced {
             warn!(%tenant, %block, "removed an obsolete block while repairing the catalog (the tenant's list of blocks). Its profiles are in other blocks or were deleted on request, so this block needs no action");
         }

@@ -111,7 +111,9 @@ impl<'a> Selection<'a> {
             // for C.
             let is_in_doubt = has_parts && !(trusts_live && self.candidates[at].is_live);
             if is_in_doubt && decided.iter().any(|other| self.is_left_out(*other)) {
-                decided.iter().for_each(|other| self.choices[*other] = Choice::Open);
+                for other in &decided {
+                    self.choices[*other] = Choice::Open;
+                }
                 self.choices[at] = Choice::Excluded;
                 let affected = self.rivals(at).map(|rival| order.ranks[rival]).collect();
                 self.select_needed(&order, affected, &mut Vec::new());
@@ -169,7 +171,9 @@ impl Order {
             (!is_live, erasures.pending.get(&meta.ulid).copied().unwrap_or(0), Reverse(meta.ulid))
         });
         let mut ranks = vec![0; candidates.len()];
-        by_rank.iter().enumerate().for_each(|(rank, at)| ranks[*at] = rank);
+        for (rank, at) in by_rank.iter().enumerate() {
+            ranks[*at] = rank;
+        }
         Self { by_rank, ranks }
     }
 }

@@ -118,7 +118,9 @@ impl CatalogState {
     pub(crate) fn raise_format(&mut self, format: u32) {
         if format > self.format {
             self.format = format;
-            self.blocks.values_mut().for_each(|meta| *meta = to_catalog_entry(meta));
+            for meta in self.blocks.values_mut() {
+                *meta = to_catalog_entry(meta);
+            }
         }
     }
 
@@ -301,7 +303,9 @@ impl CatalogState {
         let blocks = blocks.map(|meta| (meta.ulid, meta)).collect();
         let mut state =
             Self { format, version, id, blocks, floor, removed, lost, reasons, unexplained, ..Self::default() };
-        covered.iter().for_each(|(key, to)| state.set_position(key, *to));
+        for (key, to) in &covered {
+            state.set_position(key, *to);
+        }
         Ok(state)
     }
 }

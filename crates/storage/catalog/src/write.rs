@@ -176,7 +176,9 @@ impl CatalogStore {
             stored.after = confirmed.state.id;
             stored.format = stored.format.max(format);
             if stored.format >= CATALOG_FORMAT_WITH_SHARDS {
-                stored.commit.add.iter_mut().for_each(|meta| *meta = to_catalog_entry(meta));
+                for meta in &mut stored.commit.add {
+                    *meta = to_catalog_entry(meta);
+                }
             }
             has_put = true;
             match self.put_next(tenant, &confirmed, &stored).await {

@@ -139,7 +139,8 @@ mod tests {
 
     /// Records a run that begins and ends at `at_ms`, and returns the oldest success and the newest failure.
     async fn play(bucket: &Bucket, place: &str, at_ms: i64, outcomes: &[(&str, BackupOutcome)]) -> [Option<i64>; 2] {
-        let outcomes = BTreeMap::from_iter(outcomes.iter().map(|(tenant, outcome)| ((*tenant).to_owned(), *outcome)));
+        let outcomes: BTreeMap<_, _> =
+            outcomes.iter().map(|(tenant, outcome)| ((*tenant).to_owned(), *outcome)).collect();
         let covers_all = outcomes.get(ALL_TENANTS_WILDCARD).is_some_and(|outcome| *outcome != Failed);
         let run = BackupRunResult { place: place.to_owned(), began_ms: at_ms, ended_ms: at_ms, covers_all, outcomes };
         record_backup_run(bucket, &run).await.unwrap();

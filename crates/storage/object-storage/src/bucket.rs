@@ -478,7 +478,9 @@ impl Bucket {
             // of 64 KiB does.
             let allowance = (some.len() as u64) << 16;
             self.request("delete_all", &some[0], allowance, || self.delete_paths(paths.clone())).await?;
-            some.iter().for_each(|key| self.note_change(key));
+            for key in some {
+                self.note_change(key);
+            }
         }
         self.remove_empty_folders(keys.iter().map(String::as_str).collect()).await;
         Ok(())

@@ -72,7 +72,9 @@ pub fn is_file_of_finder(path: &str) -> bool {
 pub fn remove_emptied_folder(folder: &Path) -> io::Result<()> {
     let names = read_dir(folder)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
     if names.iter().all(|name| is_file_of_finder(&name.to_string_lossy())) {
-        names.iter().try_for_each(|name| remove_file(folder.join(name)))?;
+        for name in &names {
+            remove_file(folder.join(name))?;
+        }
     }
     remove_dir(folder)
 }

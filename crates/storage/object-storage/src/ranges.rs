@@ -58,7 +58,9 @@ fn extract_one(range: &Range<u64>, requests: &[Range<u64>], fetched: &[Bytes]) -
     }
     let mut whole = BytesMut::with_capacity((range.end - range.start) as usize);
     let later = (first..requests.len()).take_while(|at| requests[*at].start < range.end);
-    later.for_each(|at| whole.extend_from_slice(&slice(at)));
+    for at in later {
+        whole.extend_from_slice(&slice(at));
+    }
     whole.freeze()
 }
 

@@ -123,7 +123,9 @@ fn run_once(runtime: &tokio::runtime::Runtime, query: &Query, blocks: &[BlockRea
     let travelled: Vec<PartialAnswer> = answers.into_iter().map(round_trip).collect();
     let arrived = Instant::now();
     let mut merger = PartialAnswerMerger::new(query, u64::MAX);
-    travelled.into_iter().for_each(|answer| merger.add(answer).expect("within bounds"));
+    for answer in travelled {
+        merger.add(answer).expect("within bounds");
+    }
     merger.finish().expect("an answer");
     [read - started, arrived - read, arrived.elapsed()]
 }

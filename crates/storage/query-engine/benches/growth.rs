@@ -142,7 +142,9 @@ fn merge(criterion: &mut Criterion, runtime: &tokio::runtime::Runtime, reader: &
         group.bench_function(size, |bencher| {
             bencher.iter(|| {
                 let mut merger = PartialAnswerMerger::new(&query, u64::MAX);
-                (0..parts).for_each(|_| merger.add(answer.clone()).expect("within bounds"));
+                for _ in 0..parts {
+                    merger.add(answer.clone()).expect("within bounds");
+                }
                 merger.finish().expect("an answer")
             });
         });

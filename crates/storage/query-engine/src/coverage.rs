@@ -51,7 +51,9 @@ pub(crate) async fn query_coverage(
     let filter = SeriesFilter::for_values(query);
     let partitions = select_series(source, &filter).await?;
     let mut new_labels = SampleLabelNamesByService::default();
-    partitions.iter().for_each(|partition| add_thread_labels(&mut new_labels, &kind.sample_labels, partition, &filter));
+    for partition in &partitions {
+        add_thread_labels(&mut new_labels, &kind.sample_labels, partition, &filter);
+    }
     let mut sample_labels = kind.sample_labels.clone();
     sample_labels.merge(new_labels.clone());
 
@@ -143,7 +145,7 @@ impl Scan<'_> {
             return NumberBySeries::default();
         }
         let matches = |series: &u32| self.filter.matches_labels(&partition.entries[*series as usize], |_| false);
-        let series = Vec::from_iter(processes.selected.iter().copied().filter(matches));
+        let series: Vec<_> = processes.selected.iter().copied().filter(matches).collect();
         self.groups.resolve_series(partition, &series)
     }
 

@@ -97,7 +97,9 @@ pub(crate) async fn query_function_series(
 /// Lists the stacks that have a value. A stack can occur several times.
 fn list_stacks(sums: &[StackSums]) -> Vec<u32> {
     let mut stacks = Vec::new();
-    sums.iter().for_each(|sums| sums.for_each_sum(|stack, _| stacks.push(stack)));
+    for sums in sums {
+        sums.for_each_sum(|stack, _| stacks.push(stack));
+    }
     stacks
 }
 

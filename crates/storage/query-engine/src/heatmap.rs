@@ -147,8 +147,8 @@ impl<'a> Dots<'a> {
 
     fn finish(self) -> Vec<HeatmapDotGroup> {
         let all = self.groups.into_values().into_iter().zip(self.dots).filter(|(_, dots)| !dots.is_empty());
-        let mut groups =
-            Vec::from_iter(all.map(|(group, dots)| HeatmapDotGroup { group, dots: dots.into_values().collect() }));
+        let mut groups: Vec<_> =
+            all.map(|(group, dots)| HeatmapDotGroup { group, dots: dots.into_values().collect() }).collect();
         groups.sort_by(|left, right| left.group.cmp(&right.group));
         groups
     }

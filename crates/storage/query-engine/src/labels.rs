@@ -21,7 +21,9 @@ pub(crate) async fn query_label_names(
     query: &Query,
 ) -> Result<BTreeSet<String>, ProfileSourceError> {
     collect_strings(source, query, |labels, found| {
-        labels.iter().filter(|label| !is_annotation(&label.name)).for_each(|label| insert(found, &label.name));
+        for label in labels.iter().filter(|label| !is_annotation(&label.name)) {
+            insert(found, &label.name);
+        }
     })
     .await
 }

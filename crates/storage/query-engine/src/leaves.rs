@@ -44,7 +44,9 @@ impl LeafMap {
         // omit it.
         values.retain(|(node, _)| *node != 0 && site.accepts(*node));
         if !self.0.is_empty() {
-            values.iter_mut().for_each(|(node, _)| *node = self.0[*node as usize]);
+            for (node, _) in values.iter_mut() {
+                *node = self.0[*node as usize];
+            }
         }
     }
 }

@@ -246,7 +246,7 @@ impl<'a> PartitionSumReader<'a> {
             return Ok(sum);
         }
         if joins_later {
-            let stacks = Vec::from_iter(values.iter().map(|(stack, _)| *stack));
+            let stacks: Vec<_> = values.iter().map(|(stack, _)| *stack).collect();
             symbols = join_addresses(&*symbols, Some(&stacks), context).await;
         }
         // Building the tree of call paths (the call trie) is expensive, and an ingester keeps receiving new stacks. So reuse the tree of

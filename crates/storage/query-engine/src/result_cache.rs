@@ -48,7 +48,9 @@ impl CacheValue for dyn CacheableQueryResult {
     }
 
     fn visit_shared_parts(&self, visit: &mut dyn FnMut(SharedPart)) {
-        self.list_tries().iter().for_each(|trie| visit(SharedPart::new(trie, trie.memory_bytes())));
+        for trie in &self.list_tries() {
+            visit(SharedPart::new(trie, trie.memory_bytes()));
+        }
     }
 }
 

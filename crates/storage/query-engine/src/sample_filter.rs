@@ -75,9 +75,13 @@ impl RowFilter {
         };
         let rows = (start..).zip(stacks.iter().zip(values));
         if self.accepts_every_sample() {
-            rows.for_each(|(_, (&stack, &value))| take(stack, value));
+            for (_, (&stack, &value)) in rows {
+                take(stack, value);
+            }
         } else {
-            rows.filter(|(at, _)| self.accepts_sample(batch, *at)).for_each(|(_, (&stack, &value))| take(stack, value));
+            for (_, (&stack, &value)) in rows.filter(|(at, _)| self.accepts_sample(batch, *at)) {
+                take(stack, value);
+            }
         }
     }
 }

@@ -36,7 +36,7 @@ impl CacheableQueryResult for FilteredCallTree {
     }
 
     fn list_tries(&self) -> Vec<Arc<CallTrie>> {
-        Vec::from_iter(self.trie())
+        self.trie().into_iter().collect()
     }
 }
 

@@ -150,13 +150,19 @@ impl StackSums {
     pub(crate) fn for_each_sum(&self, mut take: impl FnMut(u32, i64)) {
         match self {
             Self::Listed { parts, .. } => {
-                parts.iter().filter(|(_, part)| *part != 0).for_each(|(stack, part)| take(*stack, *part));
+                for (stack, part) in parts.iter().filter(|(_, part)| *part != 0) {
+                    take(*stack, *part);
+                }
             }
             Self::Sparse { sums, .. } => {
-                sums.iter().filter(|(_, sum)| **sum != 0).for_each(|(stack, sum)| take(*stack, *sum))
+                for (stack, sum) in sums.iter().filter(|(_, sum)| **sum != 0) {
+                    take(*stack, *sum);
+                }
             }
             Self::Dense(sums) => {
-                (0_u32..).zip(sums).filter(|(_, sum)| **sum != 0).for_each(|(stack, sum)| take(stack, *sum));
+                for (stack, sum) in (0_u32..).zip(sums).filter(|(_, sum)| **sum != 0) {
+                    take(stack, *sum);
+                }
             }
         }
     }

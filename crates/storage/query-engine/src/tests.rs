@@ -559,7 +559,9 @@ fn any_query() -> impl Strategy<Value = Query> {
                 }),
                 12 | 13 => {
                     let mut sample_labels = flamelake_model::process::SampleLabelNamesByService::default();
-                    (0..if kind == 12 { 3 } else { 1 }).for_each(|at| sample_labels.insert(&format!("s{at}"), "core"));
+                    for at in 0..if kind == 12 { 3 } else { 1 } {
+                        sample_labels.insert(&format!("s{at}"), "core");
+                    }
                     let group_by = vec![if flag { "pod" } else { "core" }.to_owned()];
                     Query::new(typed, kind::Coverage { may_pool: true, group_by, cell_ms: step_ms, sample_labels })
                 }

@@ -183,7 +183,7 @@ impl<'a> Buckets<'a> {
             group,
             points: points.finish(&self.grid, &self.query.group_by),
         };
-        let mut series = Vec::from_iter(self.groups.into_values().into_iter().zip(self.points).map(finish));
+        let mut series: Vec<_> = self.groups.into_values().into_iter().zip(self.points).map(finish).collect();
         series.retain(|series| !series.points.is_empty());
         series.sort_by(|left, right| left.group.cmp(&right.group));
         series

@@ -214,7 +214,7 @@ async fn a_query_that_joins_addresses_reuses_the_plain_sum_only_of_a_block_witho
             assert_eq!(cached.len(), usize::from(is_cached), "{stored}, joins addresses: {joins_addresses}");
             let answer = execute_query_in_context(&block, &query, &context).await.unwrap();
             let stacks = Tree::try_from(answer.result).unwrap().folded_stacks();
-            assert_eq!(Vec::from_iter(stacks.into_keys()), [stack]);
+            assert_eq!(stacks.into_keys().collect::<Vec<_>>(), [stack]);
         }
     }
 }

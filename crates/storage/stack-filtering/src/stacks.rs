@@ -32,10 +32,9 @@ impl StackFilterLocationMatcher<'_> {
         // As in pprof, a `focus` rule names code that a stack must contain.
         let focus_rules = self.filter.rules.iter().filter(|rule| rule.0 == StackRuleAction::Focus).count();
         let required = STARTS | ((1 << focus_rules) - 1);
-        stacks
-            .iter_mut()
-            .filter(|stack| stack.flags & (required | IGNORED) != required)
-            .for_each(|stack| stack.end = 0);
+        for stack in stacks.iter_mut().filter(|stack| stack.flags & (required | IGNORED) != required) {
+            stack.end = 0;
+        }
         stacks
     }
 

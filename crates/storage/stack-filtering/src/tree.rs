@@ -94,7 +94,9 @@ impl FilteredCallTree {
         };
         let Self { stack_nodes: ends, trie } = Self::from_paths(&paths, names, stacks.iter().copied().map(find_node));
         let mut stack_nodes = vec![LEFT_OUT; symbols.stack_count() as usize];
-        stacks.iter().zip(ends).for_each(|(stack, node)| stack_nodes[*stack as usize] = node);
+        for (stack, node) in stacks.iter().zip(ends) {
+            stack_nodes[*stack as usize] = node;
+        }
         Self { stack_nodes, trie }
     }
 
@@ -131,14 +133,16 @@ impl FilteredCallTree {
     /// Builds the function tree of some stacks without removing any frames. This provides a [`CallTrie`] (the tree of call paths in preorder)
     /// for symbols that do not store one. Only `stacks` may be looked up in the result.
     pub fn unfiltered(symbols: &dyn SymbolSource, stacks: impl Iterator<Item = u32>) -> Self {
-        let mut ends = Vec::from_iter(stacks.map(|stack| (stack, i64::from(stack))));
+        let mut ends: Vec<_> = stacks.map(|stack| (stack, i64::from(stack))).collect();
         symbols.replace_by_function_nodes(&mut ends);
         let nodes = symbols.function_node_count() as usize;
         let parent_of = |node| symbols.function_node_parent(node);
         let name_of = |node| symbols.function_node_name(node);
         let trie = CallTrie::from_tree_subset(&mut ends, nodes, parent_of, name_of, |name| symbols.name(name));
         let mut stack_nodes = vec![LEFT_OUT; symbols.stack_count() as usize];
-        ends.into_iter().for_each(|(node, stack)| stack_nodes[stack as usize] = node);
+        for (node, stack) in ends {
+            stack_nodes[stack as usize] = node;
+        }
         Self { stack_nodes, trie: Arc::new(trie) }
     }
 

@@ -102,7 +102,9 @@ pub trait SymbolSource: Send + Sync {
     /// Replaces each stack id by its [`function_node`](Self::function_node). Most of these lookups miss the CPU's
     /// cache. Doing them in one tight loop, without dynamic calls, lets the CPU overlap the memory accesses.
     fn replace_by_function_nodes(&self, values: &mut [(u32, i64)]) {
-        values.iter_mut().for_each(|(id, _)| *id = self.function_node(*id));
+        for (id, _) in values.iter_mut() {
+            *id = self.function_node(*id);
+        }
     }
     /// Number of function-tree nodes, root included.
     fn function_node_count(&self) -> u32;

@@ -105,7 +105,8 @@ impl SymbolTable {
     ) {
         stack_ids_out.clear();
         self.index.stack_fingerprints.find_all(&prints.stacks, stack_ids_out);
-        let new_stacks = Vec::from_iter((0..).zip(&*stack_ids_out).filter(|(_, id)| **id == UNKNOWN).map(|(at, _)| at));
+        let new_stacks: Vec<_> =
+            (0..).zip(&*stack_ids_out).filter(|(_, id)| **id == UNKNOWN).map(|(at, _)| at).collect();
         if new_stacks.is_empty() {
             return;
         }
@@ -143,11 +144,13 @@ impl SymbolTable {
         let Self { rows, index, scratch } = self;
         let mut is_needed = vec![false; prints.len()];
         for stack in stacks {
-            frame.locations_of_stack(*stack).iter().for_each(|at| is_needed[*at as usize] = true);
+            for at in frame.locations_of_stack(*stack) {
+                is_needed[*at as usize] = true;
+            }
         }
-        let needed = Vec::from_iter((0..prints.len()).filter(|at| is_needed[*at]));
+        let needed: Vec<_> = (0..prints.len()).filter(|at| is_needed[*at]).collect();
         let mut ids = Vec::new();
-        index.location_fingerprints.find_all(&Vec::from_iter(needed.iter().map(|at| prints[*at])), &mut ids);
+        index.location_fingerprints.find_all(&needed.iter().map(|at| prints[*at]).collect::<Vec<_>>(), &mut ids);
         for (at, mut id) in needed.into_iter().zip(ids) {
             if id == UNKNOWN {
                 let location = &frame.locations[at];

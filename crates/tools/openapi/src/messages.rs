@@ -24,13 +24,13 @@ pub(crate) fn describe_messages(schemas: &mut Map<String, Value>) -> anyhow::Res
 
 fn add_scope(scope: &str, messages: &[DescriptorProto], enums: &[EnumDescriptorProto], all: &mut Map<String, Value>) {
     for one in enums {
-        let names = Vec::from_iter(one.value.iter().map(|value| value.name()));
+        let names: Vec<_> = one.value.iter().map(|value| value.name()).collect();
         all.insert(format!("{scope}.{}", one.name()), json!({"type": "string", "enum": names}));
     }
     for message in messages {
         let name = format!("{scope}.{}", message.name());
         add_scope(&name, &message.nested_type, &message.enum_type, all);
-        let fields = Map::from_iter(message.field.iter().map(|it| (it.json_name().to_owned(), describe(it, all))));
+        let fields: Map<_, _> = message.field.iter().map(|it| (it.json_name().to_owned(), describe(it, all))).collect();
         // Protobuf declares a map field as a repeated message with a key and a value, but JSON represents it as an
         // object.
         let schema = match message.options.as_ref().is_some_and(prost_types::MessageOptions::map_entry) {

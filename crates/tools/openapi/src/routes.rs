@@ -60,7 +60,7 @@ impl Route {
         let mut operation = json!({"operationId": id, "tags": [tag], "summary": self.summary, "responses": responses});
         let fields = self.list_parameters(schemas)?;
         if self.form {
-            let schema = json!({"type": "object", "properties": Map::from_iter(fields.clone())});
+            let schema = json!({"type": "object", "properties": fields.clone().into_iter().collect::<Map<_, _>>()});
             item["post"] = operation.clone();
             item["post"]["operationId"] = json!(format!("{id}_by_form"));
             item["post"]["summary"] = json!("The same as `GET`, with the parameters as a form");
@@ -90,7 +90,9 @@ impl Route {
             .get(query)
             .and_then(|it| it["properties"].as_object())
             .with_context(|| format!("routes.yaml names the unknown query type {query}: add it to types.rs"))?;
-        for name in if self.only.is_empty() { Vec::from_iter(all.keys()) } else { Vec::from_iter(&self.only) } {
+        for name in
+            if self.only.is_empty() { all.keys().collect::<Vec<_>>() } else { self.only.iter().collect::<Vec<_>>() }
+        {
             fields.push((
                 name.clone(),
                 all.get(name)
@@ -107,7 +109,7 @@ impl Route {
 /// Derives an operation ID: `Querier_LabelNames` for an RPC method, and a name such as `get_prometheus_federate` for
 /// other routes.
 fn name_operation(method: &str, path: &str) -> String {
-    let words = Vec::from_iter(path.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()));
+    let words: Vec<_> = path.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).collect();
     match words[..] {
         [.., service, name] if name.starts_with(char::is_uppercase) => {
             format!("{}_{name}", service.trim_end_matches("Service"))

@@ -55,8 +55,7 @@ fn simplify(schema: &mut Schema) {
         let explain =
             |variant: &Value| Some(format!(" `{}`: {}", variant["const"].as_str()?, variant["description"].as_str()?));
         text.extend(variants.iter().filter_map(explain));
-        *schema =
-            schemars::json_schema!({"type": "string", "enum": Vec::from_iter(variants.iter().flat_map(list_names))});
+        *schema = schemars::json_schema!({"type": "string", "enum": variants.iter().flat_map(list_names).collect::<Vec<_>>()});
     }
     if !text.is_empty() {
         let text = text.replace("`None`", "`null`").replace("[`", "`").replace("`]", "`").replace('\n', " ");

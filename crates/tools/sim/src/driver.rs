@@ -329,7 +329,9 @@ impl Driver {
             Step::RestoreRetention => *self.world.retention.lock() = RETENTION,
             Step::PowerOff => {
                 self.world.trace("world", || "the power is off".to_owned());
-                self.processes.iter_mut().for_each(Process::kill);
+                for process in self.processes.iter_mut() {
+                    process.kill();
+                }
                 self.kept_down.extend(self.kinds.keys().cloned());
                 self.world.wake_all();
             }
@@ -523,7 +525,7 @@ impl Driver {
                     let wrong = ledger.lock().check_answer(tenant, &expected, &answer);
                     let (missing, wrong): (Vec<_>, Vec<_>) =
                         wrong.into_iter().partition(|wrong| wrong.starts_with(DATA_LOSS_PREFIX));
-                    wrong.into_iter().for_each(|wrong| world.fail(wrong));
+                    for wrong in wrong { world.fail(wrong); }
                     match (final_check, missing.into_iter().next()) {
                         (Some(final_check), None) => final_check.lock().0 -= 1,
                         (Some(final_check), missing) => final_check.lock().1 = missing,

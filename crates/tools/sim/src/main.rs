@@ -127,7 +127,9 @@ fn run_seeds(first: u64, count: u64, plant: PlantedBug) -> bool {
     let mut out = std::io::stdout().lock();
     for report in failed.iter().take(SHOWN_MAX) {
         let _ = writeln!(out, "{}", summary(report));
-        report.failures.iter().for_each(|failure| drop(writeln!(out, "  {failure}")));
+        for failure in &report.failures {
+            drop(writeln!(out, "  {failure}"));
+        }
         let _ = writeln!(out, "  replay: SEED={} make sim", report.seed);
     }
     for report in failed.iter().skip(SHOWN_MAX) {

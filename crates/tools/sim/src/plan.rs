@@ -123,7 +123,9 @@ fn add_mistakes(rng: &mut StdRng, steps: &mut Vec<(Duration, Step)>, names: &[(S
     if rng.random_bool(0.7) {
         let off_at = seconds(rng, 25.0, length);
         let days = Duration::from_secs(24 * 3600) * rng.random_range(2..9);
-        steps.iter_mut().filter(|(at, _)| *at > off_at).for_each(|(at, _)| *at += days);
+        for (at, _) in steps.iter_mut().filter(|(at, _)| *at > off_at) {
+            *at += days;
+        }
         steps.extend([(off_at, Step::PowerOff), (off_at + days, Step::PowerOn)]);
         if rng.random_bool(0.5) {
             steps.push((off_at + days - Duration::from_secs(1), Step::Mistake(draw_mistake(rng, &names))));

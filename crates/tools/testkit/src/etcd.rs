@@ -93,8 +93,12 @@ impl EtcdProcess {
                 child: None,
             });
         }
-        etcds.iter_mut().for_each(Self::spawn);
-        etcds.iter_mut().for_each(Self::until_healthy);
+        for etcd in etcds.iter_mut() {
+            etcd.spawn();
+        }
+        for etcd in etcds.iter_mut() {
+            etcd.until_healthy();
+        }
         Some(etcds)
     }
 

@@ -168,7 +168,9 @@ impl Assembler {
                 assert_eq!(sample.values.len(), spec.types.len(), "a sample must have one value per sample type");
                 let key = (self.stack(&sample.stack), sample.span, sample.trace);
                 let sums = samples.entry(key).or_insert_with(|| vec![0; spec.types.len()]);
-                sums.iter_mut().zip(&sample.values).for_each(|(sum, value)| *sum += value);
+                for (sum, value) in sums.iter_mut().zip(&sample.values) {
+                    *sum += value;
+                }
             }
         }
         let mut groups = Vec::new();

@@ -18,7 +18,9 @@ pub fn read_runs(build: &str) -> Vec<RecordedRun> {
 pub fn to_trees(runs: &[RecordedRun]) -> Vec<Tree> {
     let to_tree = |run: &RecordedRun| {
         let mut tree = Tree::new();
-        run.iter().for_each(|(stack, value)| tree.add(stack.split(';'), *value));
+        for (stack, value) in run {
+            tree.add(stack.split(';'), *value);
+        }
         tree
     };
     runs.iter().map(to_tree).collect()

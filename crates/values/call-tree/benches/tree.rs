@@ -36,14 +36,18 @@ fn merge(criterion: &mut Criterion) {
     group.bench_function("trees", |bencher| {
         bencher.iter(|| {
             let mut all = Tree::new();
-            parts.iter().for_each(|part| all.merge(part));
+            for part in &parts {
+                all.merge(part);
+            }
             black_box(all.len())
         });
     });
     group.bench_function("encoded", |bencher| {
         bencher.iter(|| {
             let mut all = Tree::new();
-            encoded.iter().for_each(|part| all.merge_encoded(part).expect("written by encode"));
+            for part in &encoded {
+                all.merge_encoded(part).expect("written by encode");
+            }
             black_box(all.len())
         });
     });
@@ -60,7 +64,9 @@ fn growth(criterion: &mut Criterion) {
             group.bench_function(name, |bencher| {
                 bencher.iter(|| {
                     let mut all = Tree::new();
-                    encoded.iter().for_each(|part| all.merge_encoded(part).expect("written by encode"));
+                    for part in &encoded {
+                        all.merge_encoded(part).expect("written by encode");
+                    }
                     black_box(FlameGraph::new(&all.truncated_view(Some(2048))).levels.len())
                 });
             });

@@ -45,7 +45,9 @@ impl FlameGraphDiff {
         let sides = [left, right].map(|side| (union.merge_and_map_node_ids(side), side.values()));
         let values = sides.map(|(own, values)| {
             let mut placed = vec![0; union.len() + 1];
-            own.iter().zip(values).for_each(|(at, value)| placed[*at as usize] = value);
+            for (at, value) in own.iter().zip(values) {
+                placed[*at as usize] = value;
+            }
             placed
         });
         let totals = values.clone().map(|values| union.totals_of(values));

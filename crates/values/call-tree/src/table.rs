@@ -35,7 +35,9 @@ impl FunctionTable {
 
     /// Adds another table. The order of the parts does not matter.
     pub fn merge(&mut self, part: Self) {
-        part.into_rows().for_each(|(service, rows)| self.add_rows(service, rows));
+        for (service, rows) in part.into_rows() {
+            self.add_rows(service, rows);
+        }
     }
 
     /// Lists the rows of each service, in the order of the services' names.
@@ -101,12 +103,14 @@ mod tests {
             }
             model.retain(|_, sums| *sums != [0; 2]);
             let table = all.unpack();
-            prop_assert_eq!(Vec::from_iter(table.iter()), Vec::from_iter(model));
+            prop_assert_eq!(table.iter().collect::<Vec<_>>(), model.into_iter().collect::<Vec<_>>());
 
             let mut built = RowsBuilder::default();
             for part in &parts {
                 built.start_run();
-                part.iter().for_each(|(name, sums)| built.add(name, *sums));
+                for (name, sums) in part.iter() {
+                    built.add(name, *sums);
+                }
             }
             prop_assert_eq!(built.finish(), all);
         }

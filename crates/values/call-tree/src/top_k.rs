@@ -138,7 +138,9 @@ impl SumSet {
         cache_entry: &Arc<dyn Any + Send + Sync>,
     ) -> Self {
         let mut shared = Self { merged: self.merged.clone(), ..Self::new(requested_nodes) };
-        self.trees.iter().for_each(|tree| shared.add(tree.clone().with_trie_owned_by_cache(Arc::clone(cache_entry))));
+        for tree in &self.trees {
+            shared.add(tree.clone().with_trie_owned_by_cache(Arc::clone(cache_entry)));
+        }
         shared
     }
 
@@ -204,7 +206,9 @@ impl SumSet {
         } else if let Some(merged) = whole::merge(&trees, bytes_max.saturating_mul(2)) {
             trees = vec![merged];
         }
-        trees.into_iter().for_each(|tree| self.add(tree));
+        for tree in trees {
+            self.add(tree);
+        }
         self.trees.len() <= 1
     }
 

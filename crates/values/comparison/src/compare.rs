@@ -293,7 +293,7 @@ fn add_notes(work: &Work<'_>, noise: &Noise<'_>, found: &mut Comparison) {
         );
         found.notes.push(QueryResultCaveat::new("machine_speed", text));
     }
-    let all = Vec::from_iter((0..work.table.functions.len()).map(|function| work.estimate(function, OWN)));
+    let all: Vec<_> = (0..work.table.functions.len()).map(|function| work.estimate(function, OWN)).collect();
     let mean = all.iter().map(|it| it.before * it.growth).sum::<f64>() / all.iter().map(|it| it.before).sum::<f64>();
     let gain = |it: &Estimate| it.before * (it.growth / mean - 1.0);
     let background = work.table.call_paths.list_background();
@@ -301,7 +301,7 @@ fn add_notes(work: &Work<'_>, noise: &Noise<'_>, found: &mut Comparison) {
         let function = work.table.call_paths.find(&work.table.functions[estimate.function].name);
         function.is_none_or(|function| intersect(&function.paths, &background).is_empty())
     };
-    let gainers = Vec::from_iter(all.iter().copied().filter(|it| gain(it) > 1e-9).filter(serves_requests));
+    let gainers: Vec<_> = all.iter().copied().filter(|it| gain(it) > 1e-9).filter(serves_requests).collect();
     let moved: f64 = gainers.iter().map(gain).sum();
     let gainer = gainers.into_iter().max_by(|left, right| gain(left).total_cmp(&gain(right)));
     if let Some(estimate) =
@@ -382,7 +382,7 @@ impl RowWriter<'_> {
 
     fn list_all(&self) -> Vec<FunctionCostShares> {
         let estimate = |function: usize| self.work.estimate(function, position(self.options.by));
-        let mut all = Vec::from_iter(self.work.table.rank(TOTAL, usize::MAX).0.into_iter().map(estimate));
+        let mut all: Vec<_> = self.work.table.rank(TOTAL, usize::MAX).0.into_iter().map(estimate).collect();
         if self.options.limit < all.len() {
             all.select_nth_unstable_by(self.options.limit, order);
             all.truncate(self.options.limit);

@@ -215,14 +215,18 @@ fn compare_runs(
 ) -> Comparison {
     let merge = |runs: &Vec<BenchmarkRun>| {
         let mut all = Tree::new();
-        runs.iter().for_each(|run| all.merge(&run.filtered));
+        for run in runs {
+            all.merge(&run.filtered);
+        }
         vec![(all.into(), 1.0)]
     };
     let [baseline, candidate] = benchmark.runs.each_ref().map(merge);
     let mut table = ComparisonTable::new(&baseline, &candidate, comparison_setup.typical_value_per_sample());
     table.set_application_functions(settings.own_code.clone());
     for (side, runs) in benchmark.runs.iter().enumerate() {
-        runs.iter().for_each(|run| table.add_row(ComparisonRowScope::Slice(side), &[run.filtered.clone().into()], 1));
+        for run in runs {
+            table.add_row(ComparisonRowScope::Slice(side), &[run.filtered.clone().into()], 1);
+        }
     }
     let sides = [0, 1].map(|side| observe_runs(side, &benchmark.runs[side], settings));
     let usual = ProfileComparisonOptions::default();
@@ -255,7 +259,7 @@ fn observe_runs(side: usize, runs: &[BenchmarkRun], settings: &BenchmarkRegressi
         let sum = run.filtered.total() as f64;
         ProcessCost { fingerprint: (2 * number + side) as u64, cost: sum, sum, levels: vec![sum] }
     };
-    let processes = Vec::from_iter(runs.iter().enumerate().map(to_process));
+    let processes: Vec<_> = runs.iter().enumerate().map(to_process).collect();
     let sum: f64 = processes.iter().map(|process| process.sum).sum();
     let unfiltered_sum: f64 = runs.iter().map(|run| run.whole.total() as f64).sum();
     let mean = sum / runs.len() as f64;

@@ -95,7 +95,9 @@ impl Deploy {
 
     fn merge(&self, profiles: &[&RecordedProfile]) -> Tree {
         let mut tree = Tree::new();
-        profiles.iter().for_each(|profile| tree.merge(profile.stacks));
+        for profile in profiles {
+            tree.merge(profile.stacks);
+        }
         if self.stretch == 1 {
             return tree;
         }
@@ -149,12 +151,12 @@ impl Deploy {
 
     fn observe(&self, side: usize, profiles: &[&RecordedProfile]) -> ComparisonSideCosts {
         let to_process = |(pod, own): (usize, &[&RecordedProfile])| {
-            let levels = Vec::from_iter(own.iter().map(|profile| self.sum(profile)));
+            let levels: Vec<_> = own.iter().map(|profile| self.sum(profile)).collect();
             let sum = levels.iter().sum();
             ProcessCost { fingerprint: (2 * side + pod) as u64, cost: sum, sum, levels }
         };
         let pods = profiles.chunk_by(|left, right| left.labels == right.labels);
-        let processes = Vec::from_iter(pods.enumerate().map(to_process));
+        let processes: Vec<_> = pods.enumerate().map(to_process).collect();
         let sum: f64 = processes.iter().map(|process| process.sum).sum();
         let seconds = (profiles.len() as i64 / 2 * self.profile_ms()) as f64 / 1000.0;
         let reading = AggregatedProfileValue {

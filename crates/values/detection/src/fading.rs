@@ -30,7 +30,7 @@ fn is_past_peak(excesses: &[f64], step_minutes: f64) -> bool {
 pub(crate) fn is_fading(excesses: &[f64], step_minutes: f64) -> bool {
     let length = excesses.len() / 3;
     let thirds = excesses.rchunks_exact(length.max(1)).take(3).map(|third| third.iter().sum());
-    let [last, middle, first] = Vec::<f64>::from_iter(thirds)[..] else { return false };
+    let [last, middle, first] = thirds.into_iter().collect::<Vec<f64>>()[..] else { return false };
     let left_after_third = 0.5_f64.powf(length as f64 * step_minutes / HALF_LIFE_MAX);
     // Each step needs half of the pace, so that neither a burst at the start nor a dip at the end is enough.
     let has_fallen = |from: f64, to: f64| to <= left_after_third.sqrt() * from;
@@ -56,7 +56,7 @@ mod tests {
             (&[400, 200, 100, 100, 100, 100], false),
         ] {
             assert_eq!(
-                is_fading_since_onset(&Vec::from_iter(excesses.iter().copied().map(f64::from)), 1.0),
+                is_fading_since_onset(&excesses.iter().copied().map(f64::from).collect::<Vec<_>>(), 1.0),
                 fades,
                 "{excesses:?}"
             );

@@ -399,7 +399,9 @@ impl Release {
     /// Sets the tenant of this release, and that of its finding.
     pub fn set_tenant(&mut self, tenant: &str) {
         tenant.clone_into(&mut self.tenant);
-        self.finding.iter_mut().for_each(|finding| tenant.clone_into(&mut finding.tenant));
+        for finding in &mut self.finding {
+            tenant.clone_into(&mut finding.tenant);
+        }
     }
 }
 

@@ -10,7 +10,7 @@ const PODS_MIN: usize = 3;
 
 /// Returns the cost that is usual among some pods, including a possibly odd one. `None` if there are too few pods.
 pub(crate) fn find_usual_cost(costs: impl IntoIterator<Item = f64>) -> Option<f64> {
-    let mut costs = Vec::from_iter(costs);
+    let mut costs: Vec<_> = costs.into_iter().collect();
     costs.sort_by(f64::total_cmp);
     // With an even number of pods, the lower of the two middle values is the median.
     (costs.len() >= PODS_MIN).then(|| costs[(costs.len() - 1) / 2])

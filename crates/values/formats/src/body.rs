@@ -268,7 +268,9 @@ fn read(
 /// because two idle processes can have equal samples. Their recordings always differ.
 fn with_recording_id(mut decoded: DecodedRequestBody, recording: &[u8]) -> DecodedRequestBody {
     let id = ProfileId(xxh3_128(recording).to_be_bytes()).to_string();
-    decoded.series.iter_mut().flat_map(|series| &mut series.profiles).for_each(|profile| profile.id.clone_from(&id));
+    for profile in decoded.series.iter_mut().flat_map(|series| &mut series.profiles) {
+        profile.id.clone_from(&id);
+    }
     decoded
 }
 

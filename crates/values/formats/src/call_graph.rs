@@ -76,8 +76,12 @@ impl CallGraph {
         limits: DecodeLimits,
     ) -> Result<Stacks, DecodeError> {
         let usable = |weight: f64| if weight.is_finite() { weight.clamp(0.0, 1e30) } else { 0.0 };
-        self.calls.iter_mut().for_each(|call| call.weight = usable(call.weight));
-        self.outside.iter_mut().for_each(|weight| *weight = usable(*weight));
+        for call in &mut self.calls {
+            call.weight = usable(call.weight);
+        }
+        for weight in &mut self.outside {
+            *weight = usable(*weight);
+        }
         let originals = self.unroll_circles();
         let (order, _) = self.callers_first();
         let callers = self.callers(&order);
@@ -156,7 +160,9 @@ impl CallGraph {
     /// its callee in `order`.
     fn callers(&self, order: &[usize]) -> Vec<Callers> {
         let mut rank = vec![0; order.len()];
-        order.iter().enumerate().for_each(|(position, at)| rank[*at] = position);
+        for (position, at) in order.iter().enumerate() {
+            rank[*at] = position;
+        }
         let mut all: Vec<Callers> = vec![Vec::new(); order.len()];
         for call in self.calls.iter().filter(|call| rank[call.caller] < rank[call.callee]) {
             all[call.callee].push((Some(call.caller), call.weight));
@@ -167,7 +173,9 @@ impl CallGraph {
             }
             let sum = callers.iter().map(|(_, weight)| weight).sum::<f64>();
             let count = callers.len() as f64;
-            callers.iter_mut().for_each(|(_, weight)| *weight = if sum > 0.0 { *weight / sum } else { 1.0 / count });
+            for (_, weight) in callers.iter_mut() {
+                *weight = if sum > 0.0 { *weight / sum } else { 1.0 / count };
+            }
             callers.retain(|(_, share)| *share > 0.0);
         }
         all

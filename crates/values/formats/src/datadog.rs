@@ -93,10 +93,9 @@ pub(crate) fn series(
             // Go's block and mutex profiles have the same sample types, so only the file name
             // distinguishes them.
             if name.contains("block.pprof") {
-                one.labels
-                    .iter_mut()
-                    .filter(|(label, _)| label == label_name::NAME)
-                    .for_each(|(_, value)| "block".clone_into(value));
+                for (_, value) in one.labels.iter_mut().filter(|(label, _)| label == label_name::NAME) {
+                    "block".clone_into(value);
+                }
             }
             if !is_delta
                 && one.label("runtime") == "go"

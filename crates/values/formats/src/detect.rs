@@ -140,10 +140,9 @@ impl LineCounts {
 fn stacks(text: &str) -> Result<ProfileFileFormat, FormatDetectionError> {
     let mut counts = LineCounts::default();
     let lines = lines(text).map(|(_, line)| line.trim_start_matches([' ', '\t']));
-    lines
-        .filter(|line| !line.is_empty() && !folded::is_comment(line))
-        .take(INSPECTED_LINES)
-        .for_each(|line| counts.add(line));
+    for line in lines.filter(|line| !line.is_empty() && !folded::is_comment(line)).take(INSPECTED_LINES) {
+        counts.add(line);
+    }
     let LineCounts { lines: all, counted, numbered, table_rows, count_first, stacks, multi_frame } = counts;
     match counted {
         0 if all == 0 => Err(FormatDetectionError::Empty),

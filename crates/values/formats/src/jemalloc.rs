@@ -80,7 +80,9 @@ pub(crate) fn series(
             skipped.report(format!("another profile begins in line {at} and was left out: send each file separately"));
             break;
         } else if let Some(addresses) = line.strip_prefix('@') {
-            pending.replace((at, addresses)).into_iter().for_each(|(at, _)| skipped.add_line(at));
+            if let Some((at, _)) = pending.replace((at, addresses)) {
+                skipped.add_line(at);
+            }
         } else if let Some(values) = counts(line)
             && let Some((at, addresses)) = pending.take()
         {
@@ -91,7 +93,9 @@ pub(crate) fn series(
             rows.add(stack, Vec::new(), &values[if has_allocations { 0 } else { 2 }..])?;
         }
     }
-    pending.into_iter().for_each(|(at, _)| skipped.add_line(at));
+    if let Some((at, _)) = pending {
+        skipped.add_line(at);
+    }
     let tables =
         rows.finish(&ProfileHeader { time_nanos: source.from_ns, ..heap_samples::head(rate, has_allocations) })?;
     let mut decoded = DecodedRequestBody { skipped: skipped.messages(), ..DecodedRequestBody::default() };

@@ -296,7 +296,9 @@ impl Repair<'_> {
                 }
             }
         }
-        texts.order.iter().for_each(|text| append_field(&mut out, 6, ProtobufFieldValue::Bytes(text)));
+        for text in &texts.order {
+            append_field(&mut out, 6, ProtobufFieldValue::Bytes(text));
+        }
         Ok(out)
     }
 

@@ -182,10 +182,12 @@ impl Measure {
 /// Returns the start and the duration that all timed profiles of a file get, in nanoseconds.
 fn find_common_time(timed: &[(Measure, &Profile<'_>)], source: &IngestQueryParams) -> (i64, i64) {
     let measured = timed.iter().filter(|(_, profile)| !profile.omits_idle_time());
-    let spans = Vec::from_iter(measured.map(|(measure, profile)| {
-        let end = profile.end.map_or(profile.start(), |end| end.0);
-        ((profile.start() * measure.factor) as i64, (end * measure.factor) as i64)
-    }));
+    let spans: Vec<_> = measured
+        .map(|(measure, profile)| {
+            let end = profile.end.map_or(profile.start(), |end| end.0);
+            ((profile.start() * measure.factor) as i64, (end * measure.factor) as i64)
+        })
+        .collect();
     let (start_ns, end_ns) = join_thread_spans(&spans);
     let is_complete = spans.len() == timed.len();
     let duration_ns = match end_ns.saturating_sub(start_ns) {
@@ -229,7 +231,7 @@ pub(crate) fn series(
             }
         }
     }
-    let timed = Vec::from_iter(groups.iter().flatten().copied().filter(|(measure, _)| measure.timed));
+    let timed: Vec<_> = groups.iter().flatten().copied().filter(|(measure, _)| measure.timed).collect();
     let (start_ns, duration_ns) = find_common_time(&timed, source);
     let mut frames = Frames { frames: &shared.frames, known: Vec::new() };
     let mut series = Vec::with_capacity(groups.len());

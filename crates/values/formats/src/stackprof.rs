@@ -88,7 +88,7 @@ impl Frame<'_> {
         stacks: &mut Stacks,
     ) -> Result<(), FormatError> {
         let counts = self.lines.iter().flatten().filter_map(|(line, counts)| Some((Some(*line), counts.own()?)));
-        let mut counts = Vec::from_iter(counts.filter(|(_, own)| *own > 0.0).take(LINES_MAX));
+        let mut counts: Vec<_> = counts.filter(|(_, own)| *own > 0.0).take(LINES_MAX).collect();
         counts.extend(counts.is_empty().then_some((None, 1.0)));
         let all: f64 = counts.iter().map(|(_, own)| own).sum();
         for (line, own) in counts {

@@ -29,7 +29,9 @@ pub(crate) fn move_into_window(decoded: &mut DecodedRequestBody, now_ns: i64, li
     let newest = if limits.ahead_max_ns == 0 { i64::MAX } else { now_ns.saturating_add(limits.ahead_max_ns) };
     if first < last {
         // Ingestion recognises the profiles of one recording by their common id.
-        ids.into_iter().filter(|id| id.is_empty()).for_each(|id| id.push_str("recording"));
+        for id in ids.into_iter().filter(|id| id.is_empty()) {
+            id.push_str("recording");
+        }
     }
     if (oldest..newest).contains(&last) {
         return;
@@ -50,8 +52,9 @@ pub(crate) fn move_into_window(decoded: &mut DecodedRequestBody, now_ns: i64, li
     // serves as its timestamp.
     let is_end_taken = first == last && (oldest..newest).contains(&end);
     let target = if is_end_taken { end } else { now_ns };
-    all.iter_mut()
-        .for_each(|tables| tables.set_time_ns(target.saturating_sub(last.saturating_sub(tables.start_time_ns()))));
+    for tables in &mut all {
+        tables.set_time_ns(target.saturating_sub(last.saturating_sub(tables.start_time_ns())));
+    }
     decoded.warnings.push(match (is_end_taken, first == last) {
         (true, _) => format!("{why}: it was stored with its end time"),
         (false, true) => format!("{why}: it was stored with the current time"),

@@ -52,7 +52,7 @@ impl Cell {
     /// Whether `text` contains one of the texts. `to_pattern` turns each into a regular expression.
     fn is_found_in(&self, text: &str, to_pattern: fn(&str) -> String) -> bool {
         let search = self.search.get_or_init(|| {
-            let patterns = Vec::from_iter(self.sorted.iter().copied().map(to_pattern));
+            let patterns: Vec<_> = self.sorted.iter().copied().map(to_pattern).collect();
             Regex::new(&patterns.join("|")).expect("a test compiles every row")
         });
         search.is_match(text)

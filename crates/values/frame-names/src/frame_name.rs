@@ -56,7 +56,7 @@ fn join_dotnet_parts(name: &str) -> Option<String> {
     let find = |mark: &str| {
         parts.clone().find_map(|part| part.strip_prefix(mark)).map(str::trim).filter(|part| !part.is_empty())
     };
-    Some(Vec::from_iter([find("ns:"), find("ct:"), Some(find("fn:")?)].into_iter().flatten()).join("."))
+    Some([find("ns:"), find("ct:"), Some(find("fn:")?)].into_iter().flatten().collect::<Vec<_>>().join("."))
 }
 
 /// Removes the hash and the object id that Rails appends to the method name of a compiled view. Both differ in each process.

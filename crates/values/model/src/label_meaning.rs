@@ -141,7 +141,7 @@ mod tests {
             &WellKnownLabelKind::PROCESS_IDENTITY,
         ]
         .concat();
-        let lists = serde_json::json!({"version": Version.label_names(), "filters": Vec::from_iter(WellKnownLabelKind::list_label_names(&filters))});
+        let lists = serde_json::json!({"version": Version.label_names(), "filters": WellKnownLabelKind::list_label_names(&filters).collect::<Vec<_>>()});
         let path = flamelake_testkit::cargo_package_dir().join("../../../web/src/data/label-meanings.json");
         let text = format!("{lists}\n");
         if std::env::var_os("UPDATE_GOLDEN").is_some() {

@@ -35,11 +35,11 @@ pub fn text_for_client(text: impl Display) -> String {
 /// Returns an error and its causes as one line, without their [`private`] parts.
 pub fn error_for_client(error: &dyn Error) -> String {
     let causes = std::iter::successors(Some(error), |&error| error.source());
-    describe(&Vec::from_iter(causes.map(|cause| cause as &dyn Display)), LOG_DETAILS.get().copied())
+    describe(&causes.map(|cause| cause as &dyn Display).into_iter().collect::<Vec<_>>(), LOG_DETAILS.get().copied())
 }
 
 fn describe(chain: &[&dyn Display], log_details: Option<fn(&str) -> String>) -> String {
-    let mut texts = Vec::from_iter(chain.iter().map(ToString::to_string));
+    let mut texts: Vec<_> = chain.iter().map(ToString::to_string).collect();
     let whole = join(&texts);
     let Some(log_details) = log_details else { return whole };
     let mut general = chain.iter().map(|link| write_for_client(link)).enumerate();

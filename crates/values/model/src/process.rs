@@ -121,7 +121,7 @@ impl ProcessFilter {
     pub fn clip(&self, (first_ms, last_ms): InclusiveRangeMs) -> Self {
         let clip_all = |(process, ranges): (&u64, &PushTimeRangesMs)| {
             let clipped = ranges.iter().map(|(from_ms, to_ms)| (first_ms.max(*from_ms), last_ms.min(*to_ms)));
-            let clipped = Vec::from_iter(clipped.filter(|(from_ms, to_ms)| from_ms <= to_ms));
+            let clipped: Vec<_> = clipped.filter(|(from_ms, to_ms)| from_ms <= to_ms).collect();
             (!clipped.is_empty()).then_some((*process, clipped))
         };
         Self { sample_labels: self.sample_labels.clone(), ranges: self.ranges.iter().filter_map(clip_all).collect() }

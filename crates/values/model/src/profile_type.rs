@@ -117,8 +117,9 @@ mod tests {
             tcmalloc_allocations:objects memory:heap_alloc_bytes memory:samples io:bytes io:size process_cpu:cpu \
             mutex:contentions heap:alloc_objects wall:thread_time";
         for (ids, expected) in [(states, true), (amounts, false)] {
-            ids.split_whitespace()
-                .for_each(|id| assert_eq!(is_gauge_profile_type(&format!("{id}:count::")), expected, "{id}"));
+            for id in ids.split_whitespace() {
+                assert_eq!(is_gauge_profile_type(&format!("{id}:count::")), expected, "{id}");
+            }
         }
     }
 

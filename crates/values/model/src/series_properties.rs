@@ -128,7 +128,7 @@ mod tests {
     fn only_a_profiler_of_a_machine_has_labels_of_threads() {
         let list = |profiler: &str| {
             let labels = [("pyroscope_spy", profiler), ("thread.id", "7"), ("thread.name", "gc"), ("pod", "a")];
-            Vec::from_iter(SeriesProperties::from_labels(&Labels::from_pairs(labels)).thread_labels.list_names())
+            SeriesProperties::from_labels(&Labels::from_pairs(labels)).thread_labels.list_names().collect::<Vec<_>>()
         };
         assert_eq!(list("ebpf"), ["thread.id", "thread.name"]);
         assert_eq!(list("javaspy"), [""; 0]);

@@ -51,7 +51,7 @@ impl TenantId {
     /// Lists tenants for a message: the first few, and how many more there are.
     pub fn join_first_names(tenants: &[Self]) -> String {
         const LISTED_MAX: usize = 20;
-        let listed = Vec::from_iter(tenants.iter().take(LISTED_MAX).map(Self::as_str)).join(", ");
+        let listed = tenants.iter().take(LISTED_MAX).map(Self::as_str).collect::<Vec<_>>().join(", ");
         match tenants.len().saturating_sub(LISTED_MAX) {
             0 => listed,
             more => format!("{listed} and {more} more"),

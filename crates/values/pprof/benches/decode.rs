@@ -50,7 +50,9 @@ fn shuffled(plain: &[u8]) -> Vec<Vec<u8>> {
     }
     let mut next = random();
     let order = |_| {
-        (1..samples.len()).rev().for_each(|at| samples.swap(at, next() % (at + 1)));
+        for at in (1..samples.len()).rev() {
+            samples.swap(at, next() % (at + 1));
+        }
         gzip(&[samples.concat(), others.concat()].concat(), 6)
     };
     (0..ORDERS).map(order).collect()
@@ -171,7 +173,9 @@ fn growth_merge(c: &mut Criterion) {
         group.bench_function(size, |b| {
             b.iter(|| {
                 let mut builder = flamelake_pprof::PprofBuilder::new();
-                (0..4).for_each(|_| builder.merge_encoded(black_box(&plain)).unwrap());
+                for _ in 0..4 {
+                    builder.merge_encoded(black_box(&plain)).unwrap();
+                }
                 builder.encode(None)
             })
         });

@@ -230,7 +230,9 @@ impl ProfileDecoder {
         for sample in &self.profile.samples {
             let values = &self.profile.values[sample.values()];
             if values.len() == columns {
-                sums.iter_mut().zip(values).for_each(|(sum, value)| *sum = sum.saturating_add((*value).max(0)));
+                for (sum, value) in sums.iter_mut().zip(values) {
+                    *sum = sum.saturating_add((*value).max(0));
+                }
             }
         }
         self.profile.samples = vec![RawSample { values_end: columns as u32, ..RawSample::default() }];

@@ -62,10 +62,15 @@ pub(crate) fn disambiguate_names(profile: &mut ScannedProfile, message: &[u8], r
             .ok()
     };
     // Each entry describes a function: its name, the name of its source file, the file's whole path, its start line, and its index.
-    let mut all = Vec::from_iter(profile.functions.iter().enumerate().filter_map(|(at, function)| {
-        let file = text(function.filename).filter(|file| is_script_file(file))?;
-        Some((text(function.name).filter(|name| !name.is_empty())?, end_of(file, 1), file, function.start_line, at))
-    }));
+    let mut all: Vec<_> = profile
+        .functions
+        .iter()
+        .enumerate()
+        .filter_map(|(at, function)| {
+            let file = text(function.filename).filter(|file| is_script_file(file))?;
+            Some((text(function.name).filter(|name| !name.is_empty())?, end_of(file, 1), file, function.start_line, at))
+        })
+        .collect();
     all.sort_unstable();
     let mut names = Vec::new();
     let mut bytes = 0;
@@ -76,9 +81,10 @@ pub(crate) fn disambiguate_names(profile: &mut ScannedProfile, message: &[u8], r
             continue;
         }
         for alike in namesakes.chunk_by(|one, other| one.1 == other.1) {
-            let files = Vec::from_iter(alike.chunk_by(|one, other| one.2 == other.2));
+            let files: Vec<_> = alike.chunk_by(|one, other| one.2 == other.2).collect();
             let are_distinct = |parts: &usize| {
-                Map::from_iter(files.iter().map(|in_file| (end_of(in_file[0].2, *parts), ()))).len() == files.len()
+                files.iter().map(|in_file| (end_of(in_file[0].2, *parts), ())).collect::<Map<_, _>>().len()
+                    == files.len()
             };
             // Show only as many trailing path components as are needed to distinguish the files.
             let parts = (1..=4).find(are_distinct).unwrap_or(usize::MAX);

@@ -179,6 +179,8 @@ fn merge_locations(profile: &mut ScannedProfile, functions: &HashSet<u64, State>
         }
     }
     if !moved.is_empty() {
-        profile.stack_locations.iter_mut().for_each(|at| *at = *moved.get(at).unwrap_or(at));
+        for at in &mut profile.stack_locations {
+            *at = *moved.get(at).unwrap_or(at);
+        }
     }
 }

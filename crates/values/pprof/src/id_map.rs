@@ -24,7 +24,9 @@ impl IdMap {
             self.sparse.extend(ids.enumerate().map(|(at, id)| (id, at as u32)));
         } else {
             self.dense.resize(max as usize + 1, ABSENT);
-            ids.enumerate().for_each(|(at, id)| self.dense[id as usize] = at as u32);
+            for (at, id) in ids.enumerate() {
+                self.dense[id as usize] = at as u32;
+            }
         }
     }
 

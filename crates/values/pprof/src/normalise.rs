@@ -227,7 +227,9 @@ fn insert_stubs(profile: &mut ScannedProfile, depth_max: usize) {
     let truncated = stub(StubLocation::Truncated);
     let stacks = &mut profile.stack_locations;
     if has_unknown {
-        stacks.iter_mut().filter(|at| **at == ABSENT).for_each(|at| *at = unknown);
+        for at in stacks.iter_mut().filter(|at| **at == ABSENT) {
+            *at = unknown;
+        }
     }
     for sample in &mut profile.samples {
         let stack = sample.locations();
@@ -255,7 +257,9 @@ fn insert_stubs(profile: &mut ScannedProfile, depth_max: usize) {
 
 /// Adds column by column. Sums saturate, so a value never becomes negative.
 pub(crate) fn add_values(sums: &mut [i64], values: &[i64]) {
-    sums.iter_mut().zip(values).for_each(|(sum, value)| *sum = sum.saturating_add(*value));
+    for (sum, value) in sums.iter_mut().zip(values) {
+        *sum = sum.saturating_add(*value);
+    }
 }
 
 /// Returns the list with index `at` from lists that are concatenated in `items` and end at the

@@ -107,5 +107,7 @@ pub(crate) fn replace(
     // Clear the names of the functions that no line refers to any more. Such a function may have the same name as its replacement. The
     // later step that makes function names unique would wrongly treat that as a name clash.
     let used: HashSet<u64> = profile.lines.iter().map(|line| line.function_id).collect();
-    profile.functions.iter_mut().filter(|function| !used.contains(&function.id)).for_each(|function| function.name = 0);
+    for function in profile.functions.iter_mut().filter(|function| !used.contains(&function.id)) {
+        function.name = 0;
+    }
 }

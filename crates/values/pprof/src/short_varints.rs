@@ -118,7 +118,9 @@ mod tests {
 
     fn packed(numbers: &[u32]) -> Vec<u8> {
         let mut bytes = Vec::new();
-        numbers.iter().for_each(|number| prost::encoding::encode_varint((*number).into(), &mut bytes));
+        for number in numbers {
+            prost::encoding::encode_varint((*number).into(), &mut bytes);
+        }
         bytes
     }
 

@@ -80,7 +80,7 @@ impl SetIds {
 /// series. All other labels are kept.
 fn take_series_ids(series: &[(String, String)]) -> (SetIds, Vec<(&str, &str)>) {
     let mut ids = SetIds::default();
-    let mut labels = Vec::from_iter(series.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    let mut labels: Vec<_> = series.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
     for (name, value) in series {
         let Some(label @ (CorrelationIdLabel::Span | CorrelationIdLabel::Trace | CorrelationIdLabel::Profile)) =
             CorrelationIdLabel::from_name(name.as_bytes())
@@ -156,7 +156,9 @@ fn measure<'a>(labels: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> usize {
 /// Returns, for each label set, whether any sample still uses it after normalisation.
 fn used_sets(normalised: &NormalisedSamples) -> Vec<bool> {
     let mut used = vec![false; normalised.label_set_ends.len()];
-    normalised.sample_sets.iter().for_each(|set| used[*set as usize] = true);
+    for set in &normalised.sample_sets {
+        used[*set as usize] = true;
+    }
     // Even an empty profile gets one group of samples, which has only the labels of the push.
     if let Some(unlabelled) = used.first_mut() {
         *unlabelled |= normalised.sample_sets.is_empty();
@@ -188,7 +190,7 @@ fn merged_labels<'a, 'b>(
             _ => labels.insert(at, (name.into(), value.into())),
         }
     }
-    let empty = Vec::from_iter(labels.iter().filter(|(_, value)| value.is_empty()).map(|(name, _)| name.clone()));
+    let empty: Vec<_> = labels.iter().filter(|(_, value)| value.is_empty()).map(|(name, _)| name.clone()).collect();
     if !empty.is_empty() {
         labels.retain(|(name, _)| !empty.contains(name));
     }

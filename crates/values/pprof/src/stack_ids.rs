@@ -51,7 +51,9 @@ impl StackIds {
         let wide = &self.wide;
         let placeholder = |id: u64| if id < WIDE_FROM { id } else { wide.get(&id).copied().unwrap_or(ABSENT).into() };
         self.indexes.build(locations.map(placeholder));
-        stacks.iter_mut().for_each(|id| *id = self.indexes.get((*id).into()));
+        for id in stacks.iter_mut() {
+            *id = self.indexes.get((*id).into());
+        }
     }
 }
 

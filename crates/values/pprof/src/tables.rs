@@ -529,10 +529,9 @@ impl ProfileTablesBuilder {
     pub fn add_to_sample(&mut self, sample: usize, values: &[i64]) {
         let profile = &mut self.tables.profile;
         if let Some(sample) = profile.samples.get(sample) {
-            profile.values[sample.values()]
-                .iter_mut()
-                .zip(values)
-                .for_each(|(sum, value)| *sum = sum.saturating_add(*value));
+            for (sum, value) in profile.values[sample.values()].iter_mut().zip(values) {
+                *sum = sum.saturating_add(*value);
+            }
         }
     }
 
@@ -550,7 +549,9 @@ impl ProfileTablesBuilder {
             let known = SymbolFlags { functions: true, ..SymbolFlags::default() };
             let mapping = self.add_mapping(MappingRow::default(), known)?;
             let nowhere = self.tables.profile.locations.iter_mut().filter(|location| location.mapping_id == 0);
-            nowhere.for_each(|location| location.mapping_id = mapping.0);
+            for location in nowhere {
+                location.mapping_id = mapping.0;
+            }
         }
         let mut tables = self.tables;
         tables.profile.time_nanos = header.time_nanos;

@@ -91,7 +91,9 @@ fn read_top_level(encoded: &[u8], needs_names: bool) -> Result<Option<TopLevelFi
             }
             (4, wire) if needs_names => {
                 let mut location = reader.nested_message(wire)?;
-                (1..=3).try_for_each(|field| location.optional_int(field).map(drop))?;
+                for field in 1..=3 {
+                    location.optional_int(field)?;
+                }
                 if location.optional_message(4)?.is_none() {
                     return Ok(None);
                 }
@@ -165,14 +167,18 @@ impl<'a> Writer<'a> {
             scratch: Vec::new(),
             inner: Vec::new(),
         };
-        builder.stack_locations.iter().for_each(|at| writer.locations[*at as usize] = 0);
+        for at in &builder.stack_locations {
+            writer.locations[*at as usize] = 0;
+        }
         for at in (0..builder.locations.len()).filter(|at| writer.locations[*at] == 0) {
             writer.mappings[builder.locations[at].mapping as usize] = 0;
-            builder.location_lines(at as u32).iter().for_each(|line| writer.functions[line.function as usize] = 0);
+            for line in builder.location_lines(at as u32) {
+                writer.functions[line.function as usize] = 0;
+            }
         }
-        [&mut writer.locations, &mut writer.functions, &mut writer.mappings]
-            .into_iter()
-            .for_each(|used| assign_ids(used));
+        for used in [&mut writer.locations, &mut writer.functions, &mut writer.mappings] {
+            assign_ids(used);
+        }
         writer
     }
 
@@ -199,7 +205,11 @@ impl<'a> Writer<'a> {
             self.scratch.clear();
             self.inner.clear();
             let ids = self.builder.stack(sample).iter().map(|at| self.locations[*at as usize]);
-            VarintWriter::append(&mut self.inner, |out| ids.for_each(|id| out.put_branchless(id.into())));
+            VarintWriter::append(&mut self.inner, |out| {
+                for id in ids {
+                    out.put_branchless(id.into());
+                }
+            });
             put_bytes(&mut self.scratch, 1, &self.inner);
             self.inner.clear();
             put_varint(&mut self.inner, *value as u64);

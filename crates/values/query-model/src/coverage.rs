@@ -132,7 +132,9 @@ impl ProcessCoverage {
             group.sums.extend(other.sums);
             true
         });
-        self.groups.iter_mut().for_each(|group| GroupTotals::sort_and_sum_duplicates(&mut group.sums));
+        for group in &mut self.groups {
+            GroupTotals::sort_and_sum_duplicates(&mut group.sums);
+        }
         self.summaries = summaries;
         self.sender = self.sender.max(other.sender);
         self.members.append(&mut other.members);

@@ -31,7 +31,9 @@ pub struct FunctionOccurrence {
 impl FunctionOccurrence {
     fn merge(&mut self, other: Self) {
         self.profile_types.extend(other.profile_types);
-        other.files.into_iter().for_each(|file| self.add_file(file));
+        for file in other.files {
+            self.add_file(file);
+        }
         self.first = self.first.min(other.first);
         self.last = self.last.max(other.last);
     }
@@ -183,7 +185,9 @@ mod tests {
         let expected = "a: s 9..9 1 types; b: s 4..5 2 types, t 3..3 1 types; more";
         for order in [[0, 1, 2], [2, 1, 0], [1, 2, 0]] {
             let mut all = FunctionSearchResult::new(2);
-            order.into_iter().for_each(|at| all.merge(parts[at].clone()));
+            for at in order {
+                all.merge(parts[at].clone());
+            }
             assert_eq!(text(&all), expected);
             assert_eq!(all.count_function_service_pairs(), 3);
         }
@@ -193,7 +197,9 @@ mod tests {
     #[test]
     fn files_are_bounded() {
         let mut place = part(1, &[("a", "s", 0)]).functions["a"]["s"].clone();
-        (1..20).for_each(|at| place.add_file(format!("file{}", at % 10)));
+        for at in 1..20 {
+            place.add_file(format!("file{}", at % 10));
+        }
         place.add_file(String::new());
         assert_eq!((place.files.len(), place.files.last().map(String::as_str)), (8, Some("file7")));
     }

@@ -72,7 +72,9 @@ pub struct PartialTimeSeries {
 /// Merges partial results into series sorted by group, with ascending points. The order of the parts does not matter.
 pub fn merge_time_series(parts: impl IntoIterator<Item = Vec<PartialTimeSeries>>) -> Vec<PartialTimeSeries> {
     let mut all = Vec::new();
-    parts.into_iter().for_each(|part| add_time_series(&mut all, part));
+    for part in parts {
+        add_time_series(&mut all, part);
+    }
     all
 }
 

@@ -55,7 +55,9 @@ impl FunctionCostTable {
             costs[function] += SelfAndTotalCost { own: weigh(own), total: weigh(total) };
             own_sum = own_sum.wrapping_add(own);
         };
-        table.rows().for_each(|(_, rows)| functions.add_table(rows, &mut add));
+        for (_, rows) in table.rows() {
+            functions.add_table(rows, &mut add);
+        }
         self.own += weigh(own_sum);
     }
 
@@ -66,7 +68,7 @@ impl FunctionCostTable {
 
     /// Lists the functions in the order of their names. Sums of costs need a fixed order to round alike each time.
     fn sort_by_name(&self, numbers: impl Iterator<Item = usize>) -> impl Iterator<Item = (&str, SelfAndTotalCost)> {
-        let mut named = Vec::from_iter(numbers.map(|function| (self.functions.name(function), function)));
+        let mut named: Vec<_> = numbers.map(|function| (self.functions.name(function), function)).collect();
         // The stable sort is faster here, because the names come in sorted runs.
         named.sort_by_key(|(name, _)| *name);
         named.into_iter().map(|(name, function)| (name, self.costs[function]))
@@ -182,7 +184,7 @@ impl FunctionCostTable {
                 *binaries.entry(binary).or_default() += costs.own;
             }
         }
-        let mut ranked = Vec::from_iter(binaries);
+        let mut ranked: Vec<_> = binaries.into_iter().collect();
         ranked.sort_by(|(_, one), (_, other)| other.value.total_cmp(&one.value));
         let row = |(binary, cost): (&str, RawAndWeightedCost)| BinaryWithoutSymbolsRow {
             binary: binary.to_owned(),
@@ -249,7 +251,7 @@ mod tests {
             packages.rows.iter().map(|row| format!("{} {} {}", row.package, row.own.text, row.services)).collect();
         assert_eq!(lines, ["json 1.00 cores 1", "main 0.800 cores 1", "(no package) 0.200 cores 1"]);
         assert_eq!(
-            Vec::from_iter(table.list_functions_in_packages(&packages.rows[..1])),
+            table.list_functions_in_packages(&packages.rows[..1]).into_iter().collect::<Vec<_>>(),
             ["json.Decode", "json.Encode"]
         );
         let named = FunctionSelector::Names(["memcpy".to_owned(), "json.Encode".to_owned()].into());
@@ -262,8 +264,8 @@ mod tests {
     fn draw_tree(random: &mut StdRng) -> (String, TrieSum) {
         let mut tree = Tree::new();
         for _ in 0..random.random_range(1..4) {
-            let stack =
-                Vec::from_iter((0..random.random_range(1..4)).map(|_| NAMES[random.random_range(0..NAMES.len())]));
+            let stack: Vec<_> =
+                (0..random.random_range(1..4)).map(|_| NAMES[random.random_range(0..NAMES.len())]).collect();
             tree.add(stack, random.random_range(1..4));
         }
         (format!("s{}", random.random_range(0..3)), TrieSum::from(&tree))
@@ -290,7 +292,7 @@ mod tests {
         let total = cores(2.0);
         for seed in 0..50 {
             let mut random = StdRng::seed_from_u64(seed);
-            let groups = [0.1, 0.7].map(|weight| (Vec::from_iter((0..4).map(|_| draw_tree(&mut random))), weight));
+            let groups = [0.1, 0.7].map(|weight| ((0..4).map(|_| draw_tree(&mut random)).collect::<Vec<_>>(), weight));
             let describe = |part_size: usize| {
                 let mut table = FunctionCostTable::default();
                 for (trees, weight) in &groups {
@@ -303,19 +305,21 @@ mod tests {
                 let binaries = table.rank_binaries_without_symbols(&total);
                 format!("{functions:?} {packages:?} {binaries:?} {:?}", table.sum_self_costs())
             };
-            (1..4).for_each(|part_size| assert_eq!(describe(part_size), describe(4), "seed {seed}"));
+            for part_size in 1..4 {
+                assert_eq!(describe(part_size), describe(4), "seed {seed}");
+            }
         }
     }
 
     #[test]
     fn a_long_table_keeps_its_costliest_rows_while_it_drops_the_others() {
         let count = 3 * RANKED_AT_ONCE as i64;
-        let names = Vec::from_iter((0..count).map(|at| format!("f{at:05}")));
-        let rows = Vec::from_iter((0..).zip(&names).map(|(at, name)| ("", name.as_str(), 1 + at * 7 % count, count)));
+        let names: Vec<_> = (0..count).map(|at| format!("f{at:05}")).collect();
+        let rows: Vec<_> = (0..).zip(&names).map(|(at, name)| ("", name.as_str(), 1 + at * 7 % count, count)).collect();
         let mut table = FunctionCostTable::default();
         table.add_function_costs(&sums(&rows, false), 1.0);
         let ranked = table.rank_functions(&FunctionSelector::All, SelfOrTotal::Own, 3, &cores(2.0));
-        assert_eq!(Vec::from_iter(ranked.rows.iter().map(|row| row.own.sum)), [count, count - 1, count - 2]);
+        assert_eq!(ranked.rows.iter().map(|row| row.own.sum).collect::<Vec<_>>(), [count, count - 1, count - 2]);
         assert_eq!(ranked.found, names.len());
     }
 }

@@ -168,7 +168,9 @@ fn join_groups(
     let mut parts: BTreeMap<&BTreeMap<String, String>, Vec<(&AggregatedProfileReport, &GroupByResultRow)>> =
         BTreeMap::new();
     for piece in pieces {
-        piece.groups.iter().for_each(|group| parts.entry(&group.labels).or_default().push((piece, group)));
+        for group in &piece.groups {
+            parts.entry(&group.labels).or_default().push((piece, group));
+        }
     }
     // Decide which profiles a group's average is taken over. Normally these are only the group's own profiles. But with a sample label,
     // such as the endpoint, one profile can be in several groups. The groups' profile counts then add up to more than the total. In that
@@ -243,7 +245,9 @@ fn join_lines(
         *start_line = row.start_line;
         add(own, &row.own);
         add(total, &row.total);
-        row.inlined.iter().for_each(|(name, amount)| add(inlined.entry(name).or_default(), amount));
+        for (name, amount) in &row.inlined {
+            add(inlined.entry(name).or_default(), amount);
+        }
     }
     let rows = tallies.into_iter().map(|(place, (start_line, costs, inlined))| {
         let [own, total] = costs.map(|tally| weighing.amount(tally, whole));

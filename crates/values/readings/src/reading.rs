@@ -364,7 +364,7 @@ impl ProfileAggregator {
             cohort.has_machine_sender |= process.sender == SenderKind::Machine;
             cohort.spans.extend(match process.sender {
                 SenderKind::Process => unite(process.periods.iter().map(|period| (period.from_ms, period.until_ms))),
-                SenderKind::Machine => Vec::from_iter(self.sampled_time),
+                SenderKind::Machine => self.sampled_time.into_iter().collect::<Vec<_>>(),
             });
             self.total.cohorts.insert(number);
             for (position, sums) in process.groups.iter().enumerate() {
@@ -383,7 +383,9 @@ impl ProfileAggregator {
                 }
             }
         }
-        self.cohorts.iter_mut().for_each(|cohort| cohort.spans = unite(std::mem::take(&mut cohort.spans)));
+        for cohort in &mut self.cohorts {
+            cohort.spans = unite(std::mem::take(&mut cohort.spans));
+        }
     }
 
     /// Returns the rate, average or sum of all selected profiles.

@@ -148,7 +148,9 @@ impl AggregatedProfileReport {
             _ => None,
         };
         let Some(total) = cost_of(&self.total).filter(|_| self.total.profiles > 0) else { return };
-        self.groups.iter_mut().for_each(|group| group.reading.cost = cost_of(&group.reading));
+        for group in &mut self.groups {
+            group.reading.cost = cost_of(&group.reading);
+        }
         let of_functions = self.functions.iter_mut().flat_map(|row| [&mut row.own, &mut row.total]);
         for amount in of_functions.chain(self.packages.iter_mut().map(|row| &mut row.own)) {
             amount.cost = Some(prices.to_yearly_cost(amount.share * total.per_year));

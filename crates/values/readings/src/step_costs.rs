@@ -132,7 +132,9 @@ fn add_rounds(costs: impl Iterator<Item = RawAndWeightedCost>, window_steps: usi
         return costs;
     }
     let mut before = vec![0.0];
-    costs.iter().for_each(|cost| before.push(before[before.len() - 1] + cost.value));
+    for cost in &costs {
+        before.push(before[before.len() - 1] + cost.value);
+    }
     let of_round = |(at, cost): (usize, &RawAndWeightedCost)| {
         let end = (at + 1).max(window_steps).min(costs.len());
         RawAndWeightedCost { value: before[end] - before[end.saturating_sub(window_steps)], ..*cost }
@@ -183,8 +185,12 @@ mod tests {
     fn a_process_that_pushes_seldom_keeps_its_share_in_the_steps_between() {
         let range = flamelake_model::TimeRange::new(TimestampMs(100), TimestampMs(159)).unwrap();
         let mut costs = CostsByTimeStep::new(Some(TimeSteps::new(range, Some(10))));
-        (0..6).for_each(|at| costs.add_weighted_series(part("often", 109 + at * 10, 0, 10), 1.0));
-        [119, 149].into_iter().for_each(|end_ms| costs.add_weighted_series(part("seldom", end_ms, 30, 30), 1.0));
+        for at in 0..6 {
+            costs.add_weighted_series(part("often", 109 + at * 10, 0, 10), 1.0);
+        }
+        for end_ms in [119, 149] {
+            costs.add_weighted_series(part("seldom", end_ms, 30, 30), 1.0);
+        }
         let mut row = FunctionRow { function: "f".to_owned(), ..FunctionRow::default() };
         let options = FunctionChartOptions { has_sample_sums: true, smoothing_window_steps: 3 };
         costs.write_time_series_into_row(&mut row, &[Some(2.0); 6], options);

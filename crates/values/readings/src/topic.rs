@@ -35,7 +35,7 @@ pub const NOT_IDLE_FILTER: &str = "ignore=role:idle";
 /// Returns a stack filter that selects the same stacks as `filter`, but does not hide the frames of libraries.
 pub fn keep_library_frames(filter: &str) -> String {
     let terms = filter.split(' ').map(|term| if term == "own" { "focus=origin:own" } else { term });
-    Vec::from_iter(terms).join(" ")
+    terms.into_iter().collect::<Vec<_>>().join(" ")
 }
 
 /// The category of a kind of measurement. An overview lists the topics in this order.
@@ -148,9 +148,9 @@ mod tests {
             "process_cpu:samples:count:cpu:nanoseconds",
         ];
         let kinds = group_types_for_overview(&types.map(str::to_owned));
-        let names = Vec::from_iter(kinds.iter().map(|kind| kind.name.as_str()));
+        let names: Vec<_> = kinds.iter().map(|kind| kind.name.as_str()).collect();
         assert_eq!(names, ["cpu", "mutex", "block", "memory", "goroutines"]);
-        assert_eq!(Vec::from_iter(kinds.iter().map(includes_idle_thread_time)), [false, false, true, false, false]);
+        assert_eq!(kinds.iter().map(includes_idle_thread_time).collect::<Vec<_>>(), [false, false, true, false, false]);
     }
 
     #[test]

@@ -316,13 +316,15 @@ fn static_id(rule: &RecordingRuleSpec) -> String {
     add(metric_name);
     for list in [matchers, group_by] {
         add(&list.len().to_string());
-        list.iter().for_each(|text| add(text));
+        for text in list {
+            add(text);
+        }
     }
     add(&external_labels.len().to_string());
-    external_labels.iter().for_each(|(name, value)| {
+    for (name, value) in external_labels {
         add(name);
         add(value);
-    });
+    }
     add(if function.is_some() { "function" } else { "" });
     add(function.as_deref().unwrap_or_default());
     format!("{STATIC_ID}{:016x}", hash.digest())

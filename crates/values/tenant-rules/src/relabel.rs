@@ -160,11 +160,11 @@ impl RelabelRules {
 
     /// Whether the value that the rules give the label `target` can depend on one of the labels `sources`, also through other labels.
     pub fn may_derive(&self, target: &str, sources: &[&str]) -> bool {
-        let mut derived = Vec::from_iter(sources.iter().map(|name| (*name).to_owned()));
+        let mut derived: Vec<_> = sources.iter().map(|name| (*name).to_owned()).collect();
         for rule in self.0.iter() {
             let config = &rule.config;
             if config.action == RelabelAction::LabelMap {
-                let copies = Vec::from_iter(derived.iter().filter_map(|name| rule.expand(name, &config.replacement)));
+                let copies: Vec<_> = derived.iter().filter_map(|name| rule.expand(name, &config.replacement)).collect();
                 derived.extend(copies);
             } else if config.source_labels.iter().any(|name| derived.contains(name)) {
                 derived.push(config.target_label.clone());
@@ -199,7 +199,9 @@ impl Rule {
         let config = &self.config;
         let joined = || match &config.source_labels[..] {
             [name] => Cow::Borrowed(value(labels, name)),
-            names => Cow::Owned(Vec::from_iter(names.iter().map(|name| value(labels, name))).join(&config.separator)),
+            names => {
+                Cow::Owned(names.iter().map(|name| value(labels, name)).collect::<Vec<_>>().join(&config.separator))
+            }
         };
         match config.action {
             RelabelAction::Keep => return self.regex.is_match(&*joined()),
@@ -245,7 +247,9 @@ impl Rule {
             .iter()
             .filter_map(|(name, value)| Some((self.expand(name, &self.config.replacement)?, value.to_string())))
             .collect();
-        mapped.into_iter().filter(|(name, _)| !name.is_empty()).for_each(|(name, value)| set(labels, &name, value));
+        for (name, value) in mapped.into_iter().filter(|(name, _)| !name.is_empty()) {
+            set(labels, &name, value);
+        }
     }
 
     /// Fills the template with the capture groups. `None` if the regex does not match.

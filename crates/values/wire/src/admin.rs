@@ -278,7 +278,9 @@ impl ServiceUsageCounters {
         self.query_ms += other.query_ms;
         self.query_rows += other.query_rows;
         self.last_refusal = self.last_refusal.take().max(other.last_refusal.clone());
-        other.refused.iter().for_each(|(reason, count)| *self.refused.entry(reason.clone()).or_default() += count);
+        for (reason, count) in &other.refused {
+            *self.refused.entry(reason.clone()).or_default() += count;
+        }
     }
 }
 

@@ -173,7 +173,7 @@ mod tests {
     #[test]
     fn lists_repeat_and_other_parameters_take_their_first_value() {
         let pairs = url::form_urlencoded::parse(b"limit=3&function=a%26b&limit=4&function=&spanId=7&other=1");
-        let parameters: ProfileReportParameters = parameters_from_pairs(&Vec::from_iter(pairs.into_owned()));
+        let parameters: ProfileReportParameters = parameters_from_pairs(&pairs.into_owned().collect::<Vec<_>>());
         assert_eq!(to_urlencoded_form(&parameters), "function=a%26b&function=&limit=3&spanId=7");
     }
 }

@@ -141,7 +141,7 @@ impl IdRole {
 fn list_readings_of_word(word: &str) -> Vec<TraceOrSpanId> {
     use TraceOrSpanId::{Span, Trace};
     // Tempo and Jaeger remove leading zeros, and Zipkin's trace ids have only 64 bits.
-    let mut readings = Vec::from_iter((word.len() <= 16).then(|| Span(format!("{word:0>16}"))));
+    let mut readings: Vec<_> = (word.len() <= 16).then(|| Span(format!("{word:0>16}"))).into_iter().collect();
     readings.push(Trace(format!("{word:0>32}")));
     // Datadog writes its ids in decimal. Its profilers send no trace id, but most send the id of a request's first span, which is stored
     // in its place. Its tracers for Go and Node.js use that id as the lower half of the trace id.
@@ -163,13 +163,13 @@ fn list_id_words(text: &str) -> Vec<IdWord> {
     let text = remove_escapes(&text.to_ascii_lowercase());
     let groups =
         text.split(|char: char| !char.is_ascii_alphanumeric() && char != '-').filter(|group| !group.is_empty());
-    let groups = Vec::from_iter(groups);
+    let groups: Vec<_> = groups.into_iter().collect();
     let mut words = Vec::new();
     for (at, group) in groups.iter().enumerate() {
         let stated = IdRole::from_key(&groups[..at]);
-        let parts = Vec::from_iter(group.split('-').map(|part| part.strip_prefix("0x").unwrap_or(part)));
+        let parts: Vec<_> = group.split('-').map(|part| part.strip_prefix("0x").unwrap_or(part)).collect();
         let word = |digits: String, role: IdRole| IdWord { digits, role, is_uuid: false };
-        match Vec::from_iter(parts.iter().map(|part| part.len()))[..] {
+        match parts.iter().map(|part| part.len()).collect::<Vec<_>>()[..] {
             [8, 4, 4, 4, 12] => words.push(IdWord { is_uuid: true, ..word(parts.concat(), stated) }),
             [1, 8, 24] => words.push(word(parts[1..].concat(), IdRole::Trace)),
             // Spring Boot logs the trace and the span that has written the line.
@@ -196,7 +196,7 @@ fn remove_escapes(text: &str) -> String {
         Some((code, rest)) if at > 0 && code.bytes().all(|byte| byte.is_ascii_hexdigit()) => rest,
         _ => piece,
     });
-    Vec::from_iter(pieces).join(" ")
+    pieces.into_iter().collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]

@@ -44,7 +44,7 @@ fn price_coupons() {
 
 fn serve(mut connection: TcpStream, is_faulty: bool) -> std::io::Result<()> {
     let lines = BufReader::new(&connection).lines().map_while(Result::ok);
-    let head = String::from_iter(lines.take_while(|line| !line.is_empty()));
+    let head: String = lines.take_while(|line| !line.is_empty()).collect();
     match head.split(' ').nth(1) {
         Some("/search") => {
             match_items();

@@ -107,7 +107,7 @@ async fn render_answers_in_the_format_or_refuses_it() -> anyhow::Result<()> {
     let client = server.client();
     let path = format!("/pyroscope/render?query={CPU}{{service_name=\"T\"}}&format=");
     let text = client.get_text(&format!("{path}collapsed")).await?;
-    let [mut lines, mut expected] = [&*text, T].map(|text| Vec::from_iter(text.lines()));
+    let [mut lines, mut expected] = [&*text, T].map(|text| text.lines().collect::<Vec<_>>());
     lines.sort_unstable();
     expected.sort_unstable();
     ensure!(lines == expected, "{text}");

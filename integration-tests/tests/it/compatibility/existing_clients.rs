@@ -81,7 +81,7 @@ async fn the_rust_sdk_pushes() -> anyhow::Result<()> {
     }
     let recording = flamelake_testkit::cargo_package_dir().join("testdata/rust-sdk");
     let request: Request = serde_json::from_slice(&fs::read(recording.join("request.json"))?)?;
-    let headers = Vec::from_iter(request.headers.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    let headers: Vec<_> = request.headers.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
     let any_age = ["validation.reject-older-than=0", "validation.reject-newer-than=0", "retention-period=0"];
     let server = Server::start(ServerOptions::new().flags(any_age)).await?;
     let (status, _, answer) =

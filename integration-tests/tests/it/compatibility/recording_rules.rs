@@ -191,7 +191,7 @@ async fn a_rule_records_the_average_of_a_state() -> anyhow::Result<()> {
     for (metric, record, function, group_by, _) in cases {
         let matcher = format!(r#"{{__profile_type__="memory:inuse_space:bytes:space:bytes",__record__="{record}"}}"#);
         let filter = function.map(|name| json!({"functionName": {"functionName": name}}));
-        let group_by = Vec::from_iter(group_by);
+        let group_by: Vec<_> = group_by.into_iter().collect();
         let rule =
             json!({"metricName": metric, "matchers": [matcher], "groupBy": group_by, "stacktraceFilter": filter});
         create(&client, &rule).await?;
@@ -293,7 +293,9 @@ async fn each_window_has_one_value_whichever_querier_is_killed() -> anyhow::Resu
     let mut got = Samples::new();
     for _ in 0..600 {
         got = prometheus.samples("ruled_pods").await?;
-        got.values_mut().for_each(|samples| samples.retain(|(at, _)| *at > from_ms && *at <= until_ms));
+        for samples in got.values_mut() {
+            samples.retain(|(at, _)| *at > from_ms && *at <= until_ms);
+        }
         if got == want {
             break;
         }

@@ -29,7 +29,11 @@ async fn survives_cut_wires() -> anyhow::Result<()> {
     let Some(mut cluster) = Cluster::prepare(who, options())? else { return Ok(()) };
     let wires = start_wired(&mut cluster).await?;
     let mut run = ClusterUnderLoad::with_cluster(who, cluster);
-    let etcd = |name: &str, link| wires[name].etcd.iter().for_each(|wire| wire.set_link(link));
+    let etcd = |name: &str, link| {
+        for wire in &wires[name].etcd {
+            wire.set_link(link);
+        }
+    };
     for (name, link) in
         [("ingester-0", LinkState::Silent), ("ingester-1", LinkState::Cut), ("front-0", LinkState::Silent)]
     {

@@ -21,7 +21,7 @@ async fn settings_of_the_log_can_be_changed_and_rolled_back() -> anyhow::Result<
         for is_killed in [false, true] {
             let mut server = Server::prepare(ServerOptions::new())?;
             for start in 0..4 {
-                server.set_flags(&Vec::from_iter((start % 2 == 1).then(|| change.to_owned())));
+                server.set_flags(&(start % 2 == 1).then(|| change.to_owned()).into_iter().collect::<Vec<_>>());
                 server.launch().await?;
                 let found = total(&server).await?;
                 ensure!(found == start, "{change}, killed: {is_killed}: {found} of {start}");

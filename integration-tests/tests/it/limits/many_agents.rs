@@ -214,9 +214,8 @@ async fn a_new_distributor_behind_a_balancer_of_connections_gets_its_share() -> 
     for (first_round, is_http2) in [(0, false), (3, true)] {
         let backends = Arc::new(Mutex::new(vec![address(cluster.server("a"))?, address(cluster.server("b"))?]));
         let balancer = start_balancer(Arc::clone(&backends)).await?;
-        let agents = Vec::from_iter(
-            (0..AGENTS).map(|_| Client::builder(TokioExecutor::new()).http2_only(is_http2).build_http()),
-        );
+        let agents: Vec<_> =
+            (0..AGENTS).map(|_| Client::builder(TokioExecutor::new()).http2_only(is_http2).build_http()).collect();
         push_round(&agents, balancer, first_round).await?;
 
         backends.lock().push(address(cluster.server("new"))?);

@@ -31,7 +31,7 @@ async fn ask(server: &Server, method: &str) -> anyhow::Result<(u16, Value)> {
 #[tokio::test]
 async fn wide_queries_wait_or_are_refused_and_pushes_go_on() -> anyhow::Result<()> {
     let mut server = Server::start(ServerOptions::new().high_rate_limits().flag("compactor.window-grace=30d")).await?;
-    let profiles = Vec::from_iter((0..SERVICES).map(|service| ProfileBuilder::cpu().folded_stacks(&stacks(service))));
+    let profiles: Vec<_> = (0..SERVICES).map(|service| ProfileBuilder::cpu().folded_stacks(&stacks(service))).collect();
     for _ in 0..2 {
         for (service, profile) in profiles.iter().enumerate() {
             let service = format!("s{service}");

@@ -119,7 +119,9 @@ async fn after_the_receipt_no_answer_has_a_deleted_name_although_the_service_goe
     let client = server.client();
     let list_routes_with_secret = async || {
         let answers = read_answers_with_names(&client, TimeRange::around_now()).await?;
-        anyhow::Ok(Vec::from_iter(answers.into_iter().filter(|(_, answer)| answer.contains("secret")).map(|it| it.0)))
+        anyhow::Ok(
+            answers.into_iter().filter(|(_, answer)| answer.contains("secret")).map(|it| it.0).collect::<Vec<_>>(),
+        )
     };
     let labels = [("__name__", "process_cpu"), ("service_name", "shop"), ("secret_label", "a")];
     push(&client, &push_request(&labels, vec![(cpu_profile("main;secret_function 1", now_ns()), "")])).await??;

@@ -47,7 +47,7 @@ async fn push_day(server: &Server, tenant: &str, days_ago: i64) -> anyhow::Resul
 /// Starts a server with `flags`, on which the tenants `acme` and `globex` each have one profile for each of `DAYS` days.
 async fn start_with_history(flags: &[&str]) -> anyhow::Result<Server> {
     let mut server = Server::prepare(options())?;
-    server.set_flags(&Vec::from_iter(flags.iter().map(|flag| (*flag).to_owned())));
+    server.set_flags(&flags.iter().map(|flag| (*flag).to_owned()).collect::<Vec<_>>());
     server.launch().await?;
     push_history(&server).await?;
     Ok(server)
@@ -63,7 +63,7 @@ async fn push_history(server: &Server) -> anyhow::Result<()> {
 }
 
 pub(crate) async fn restart_with(server: &mut Server, flags: &[&str]) -> anyhow::Result<()> {
-    server.set_flags(&Vec::from_iter(flags.iter().map(|flag| (*flag).to_owned())));
+    server.set_flags(&flags.iter().map(|flag| (*flag).to_owned()).collect::<Vec<_>>());
     server.restart().await
 }
 

@@ -249,7 +249,7 @@ async fn inlined_functions_survive_dwz() -> anyhow::Result<()> {
         push_native(
             &server,
             "cpp",
-            profile("cpp", &id, &Vec::from_iter(frames.keys().copied()), MappedRange::default()),
+            profile("cpp", &id, &frames.keys().copied().collect::<Vec<_>>(), MappedRange::default()),
         )
         .await?;
 
@@ -445,9 +445,9 @@ async fn names_follow_the_uploads_and_their_sums_are_cached() -> anyhow::Result<
         let report: Value = serde_json::from_str(&server.client().get_text(query).await?)?;
         let rows = report["functions"].as_array().context("functions")?.iter();
         let rows = rows.filter_map(|row| Some((row["function"].as_str()?.to_owned(), row["self"]["sum"].as_i64()?)));
-        anyhow::Ok(BTreeMap::from_iter(rows.filter(|(name, _)| name.contains("flame_"))))
+        anyhow::Ok(rows.filter(|(name, _)| name.contains("flame_")).collect::<BTreeMap<_, _>>())
     };
-    let expected = BTreeMap::from_iter(with_inlined.into_iter().map(|(name, (own, _))| (name, own)));
+    let expected: BTreeMap<_, _> = with_inlined.into_iter().map(|(name, (own, _))| (name, own)).collect();
     let delete = async || {
         let request = json!({"gnuBuildId": id});
         server.client().json("debuginfo.v1alpha1.DebuginfoService/DeleteDebuginfo", &request).await

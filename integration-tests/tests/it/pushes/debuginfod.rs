@@ -90,7 +90,7 @@ async fn the_supplementary_file_of_dwz_is_fetched_too() -> anyhow::Result<()> {
     let (_files, url) = serve(folder.path())?;
     let flags = [&format!("symbolizer.debuginfod-urls={url}"), "symbolizer.refresh-interval=100ms"];
     let server = Server::start(ServerOptions::new().flags(flags)).await?;
-    let at = Vec::from_iter(shrunk.frames.keys().copied());
+    let at: Vec<_> = shrunk.frames.keys().copied().collect();
     push_native(&server, "cpp", profile("cpp", &build_id(&shrunk.file)?, &at, MappedRange::default())).await?;
     wait_until("all inlined functions", async || Ok(query_frames(&server, "cpp").await? == shrunk.frames)).await
 }

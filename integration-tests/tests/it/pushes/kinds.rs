@@ -34,7 +34,7 @@ async fn call_tool(server: &Server, name: &str, arguments: Value) -> anyhow::Res
 /// Fails unless exactly these services have three seconds each.
 async fn expect_ranked(server: &Server, kind: &str, services: &[&str]) -> anyhow::Result<()> {
     let report = rank_services(server, kind).await?;
-    let groups = Vec::from_iter(report["groups"].as_array().into_iter().flatten());
+    let groups: Vec<_> = report["groups"].as_array().into_iter().flatten().collect();
     ensure!(groups.len() == services.len(), "{report}");
     for service in services {
         let group = groups.iter().find(|group| group["labels"]["service_name"] == *service);
@@ -79,7 +79,7 @@ async fn a_kind_that_the_service_lacks_is_never_cpu_time() -> anyhow::Result<()>
     let commands = ["top shop", "flamegraph shop", "callers shop reserve", "list shop reserve", "query series shop"];
     for kind in ["off_cpu", "bananas"] {
         for command in commands {
-            let words = Vec::from_iter(command.split(' ').chain(["-t", kind]));
+            let words: Vec<_> = command.split(' ').chain(["-t", kind]).collect();
             let outcome = run(&server, &words).map_err(|error| error.to_string());
             ensure!(outcome.as_ref().is_err_and(|text| text.contains("process_cpu:cpu")), "{outcome:?}");
         }

@@ -59,7 +59,7 @@ async fn the_go_compiler_has_the_call_graph_of_pprof() -> anyhow::Result<()> {
     let path = "/api/v1/readings?query=cpu%7B%7D&include=call_graph,inverted_tree,functions&limit=1&maxNodes=16";
     let report: Value = serde_json::from_str(&server.client().get_text(path).await?)?;
     let found = write_tooltips(&report["call_graph"]).context("the call graph lacks a field")?;
-    ensure!(found == expected, "{:#?}", Vec::from_iter(found.symmetric_difference(&expected)));
+    ensure!(found == expected, "{:#?}", found.symmetric_difference(&expected).collect::<Vec<_>>());
 
     let costliest = &report["functions"][0];
     let inverted = &report["inverted_tree"]["flamebearer"];

@@ -95,7 +95,7 @@ async fn an_ingester_that_stops_cleanly_leaves_no_log() -> anyhow::Result<()> {
         return Ok(());
     };
     let Some(mut cluster) = Cluster::prepare("an_ingester_leaves_no_log", ServerOptions::new())? else { return Ok(()) };
-    let flags = Vec::from_iter(store.flamelake_storage_flags());
+    let flags: Vec<_> = store.flamelake_storage_flags().collect();
     for name in ["stays", "leaves"] {
         cluster.add_with_flags(name, "all", &flags).await?;
     }

@@ -89,13 +89,13 @@ async fn a_flat_program_takes_one_round_and_gives_the_flame_graph_of_its_stacks(
         for stacks in [flat_stacks(part), format!("main;late{part} 90")] {
             push_cpu(&client, "shop", &stacks, now_ns()).await?;
             for (stack, value) in stacks.lines().filter_map(|line| line.split_once(' ')) {
-                let path = Vec::from_iter(stack.split(';').map(str::to_owned));
+                let path: Vec<_> = stack.split(';').map(str::to_owned).collect();
                 for depth in 1..=path.len() {
                     *totals.entry(path[..depth].to_vec()).or_default() += value.parse::<i64>()?;
                 }
             }
-            let mut expected =
-                Vec::from_iter(totals.iter().map(|(path, total)| (*total, path.len(), path[path.len() - 1].clone())));
+            let mut expected: Vec<_> =
+                totals.iter().map(|(path, total)| (*total, path.len(), path[path.len() - 1].clone())).collect();
             expected.sort();
             let cut = expected[expected.len() - 500].0;
             expected.retain(|bar| bar.0 >= cut);

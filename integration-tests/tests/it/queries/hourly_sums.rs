@@ -49,14 +49,14 @@ async fn run_shop(server: &Server, start_ms: i64, hours: i64) -> anyhow::Result<
             ("region", region),
             ("version", version),
         ];
-        let labels = Vec::from_iter(labels.into_iter().filter(|label| !label.1.is_empty()));
+        let labels: Vec<_> = labels.into_iter().filter(|label| !label.1.is_empty()).collect();
         push(&server.client(), &push_request(&labels, (0..hours * 60).map(profile).collect())).await??;
     }
     server.flush().await
 }
 
 async fn restart(server: &mut Server, flags: &str) -> anyhow::Result<()> {
-    server.set_flags(&Vec::from_iter(flags.split_whitespace().map(str::to_owned)));
+    server.set_flags(&flags.split_whitespace().map(str::to_owned).collect::<Vec<_>>());
     server.restart().await
 }
 

@@ -19,7 +19,7 @@ async fn query(querier: &Server) -> anyhow::Result<(String, [u64; 2])> {
     let before = [querier.metric(FROM_GATEWAYS).await?, querier.metric(FROM_INGESTERS).await?];
     let tree = query_cpu_tree(&querier.client(), "{}", TimeRange::around_now()).await?;
     let after = [querier.metric(FROM_GATEWAYS).await?, querier.metric(FROM_INGESTERS).await?];
-    Ok((Vec::from_iter(tree.into_keys()).join(" "), [0, 1].map(|at| (after[at] - before[at]) as u64)))
+    Ok((tree.into_keys().collect::<Vec<_>>().join(" "), [0, 1].map(|at| (after[at] - before[at]) as u64)))
 }
 
 async fn total(client: &Client) -> anyhow::Result<i64> {

@@ -102,7 +102,7 @@ async fn only_a_service_that_was_steadily_busy_is_silent() -> anyhow::Result<()>
     machine.push(&[("service_name", "idle")], 0.003, 0..420).await?;
     let list = machine.get("overview/marks?query=", [60, 120]).await?;
     let faults = list["marks"].as_array().into_iter().flatten().filter(|mark| mark["is_fault"] == true);
-    let faults = Vec::from_iter(faults.map(|mark| [&mark["service"], &mark["kind"]]));
+    let faults: Vec<_> = faults.map(|mark| [&mark["service"], &mark["kind"]]).collect();
     ensure!(faults == [["stopped", "silence"]], "{list}");
     Ok(())
 }

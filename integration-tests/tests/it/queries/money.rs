@@ -99,7 +99,7 @@ async fn push_otlp(client: &Client, start: i64) -> anyhow::Result<()> {
     let request = json!({
         "resourceProfiles": [{
             "resource": { "attributes": [{ "key": "service.name", "value": { "stringValue": "otlp" } }] },
-            "scopeProfiles": [{ "profiles": Vec::from_iter((0..48).map(profile)) }],
+            "scopeProfiles": [{ "profiles": (0..48).map(profile).collect::<Vec<_>>() }],
         }],
         "dictionary": {
             "stringTable": ["", "samples", "count", "cpu", "nanoseconds", "main", "work"],

@@ -224,7 +224,7 @@ async fn each_tenant_of_a_query_has_its_own_corrections() -> anyhow::Result<()> 
     let report = server.tenant("a|b").get_text("/api/v1/readings?query=cpu{}&include=functions&stacks=own").await?;
     let report: Value = serde_json::from_str(&report)?;
     let rows = report["functions"].as_array().context("functions")?.iter();
-    let own = Vec::from_iter(rows.map(|row| json!([row["function"], row["self"]["sum"]])));
+    let own: Vec<_> = rows.map(|row| json!([row["function"], row["self"]["sum"]])).collect();
     ensure!(own == [json!(["main.run", 100]), json!(["github.com/acme/orm.Query", 7])], "{own:?}");
     Ok(())
 }

@@ -107,14 +107,15 @@ async fn check(servers: &[Server], ledger: &[Pushed], random: &mut StdRng, midni
         let own = || ledger.iter().filter(|it| selects(it) && (from_ms..=until_ms).contains(&it.time_ms));
         let by_step = |functions: std::ops::Range<usize>| {
             let mut sums = vec![0; (until_ms / 1000 / step - from_ms / 1000 / step + 1) as usize];
-            own().for_each(|it| {
+            for it in own() {
                 sums[(it.time_ms / 1000 / step - from_ms / 1000 / step) as usize] +=
                     it.costs[functions.clone()].iter().sum::<i64>()
-            });
+            }
             sums
         };
-        let sums =
-            |list: &Value| Vec::from_iter(list.as_array().into_iter().flatten().map(|sum| sum.as_i64().unwrap_or(0)));
+        let sums = |list: &Value| {
+            list.as_array().into_iter().flatten().map(|sum| sum.as_i64().unwrap_or(0)).collect::<Vec<_>>()
+        };
         ensure!(
             answer["total"]["profiles"] == own().count() && sums(&answer["sums"]) == by_step(0..2),
             "{path}: {}",

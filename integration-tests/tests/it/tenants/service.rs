@@ -332,12 +332,11 @@ async fn each_route_opens_only_to_its_right() -> anyhow::Result<()> {
     root.admin("tenants create b")?;
     let for_operators = "PUT tenants/a,GET tenants,GET tenants/a,PATCH tenants/a,POST tenants/a/suspend,POST tenants/a/resume,\
         DELETE tenants/a,POST tenants/a/resume,POST tenants/a/recount,GET tokens,PUT tokens/x,DELETE tokens/x,GET usage,GET refused,GET members,GET changes,POST repair";
-    let routes = Vec::from_iter(
-        for_operators
-            .split(',')
-            .map(|it| it.replace(' ', " admin/"))
-            .chain(["GET usage".into(), "GET tenant_limits".into()]),
-    );
+    let routes: Vec<_> = for_operators
+        .split(',')
+        .map(|it| it.replace(' ', " admin/"))
+        .chain(["GET usage".into(), "GET tenant_limits".into()])
+        .collect();
     for (tenants, right) in ["*", "a", "b"]
         .into_iter()
         .flat_map(|it| ["admin", "push", "query", "delete", "write-settings"].map(|right| (it, right)))
@@ -394,9 +393,12 @@ async fn days_pass_for_tokens_usage_and_uploaded_files() -> anyhow::Result<()> {
     server.launch().await?;
     agent.expect_refusal(&format!("{} --tenant a", push(0, "shop")), "has expired")?;
     let uploads = || {
-        anyhow::Ok(Vec::from_iter(
-            list_files(&server.data_folder())?.into_iter().filter(|file| file.iter().any(|part| part == "adhoc")),
-        ))
+        anyhow::Ok(
+            list_files(&server.data_folder())?
+                .into_iter()
+                .filter(|file| file.iter().any(|part| part == "adhoc"))
+                .collect::<Vec<_>>(),
+        )
     };
     wait_until("the retention", async || {
         Ok(uploads()?.len() == 1 && server.metric("flamelake_compactor_blocks_expired_total").await? == 2.0)

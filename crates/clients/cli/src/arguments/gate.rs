@@ -27,7 +27,9 @@ pub(crate) struct GateArgs {
 impl GateArgs {
     /// Returns an error if the candidate is slower than the baseline. Otherwise, prints the outcome to standard error.
     pub(crate) fn check(&self, found: &Comparison) -> anyhow::Result<()> {
-        self.decide(found)?.iter().for_each(|line| print_to_stderr(&escape_line_breaks(line)));
+        for line in &self.decide(found)? {
+            print_to_stderr(&escape_line_breaks(line));
+        }
         Ok(())
     }
 

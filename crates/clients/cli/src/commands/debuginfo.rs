@@ -125,7 +125,7 @@ impl Upload {
         let client = self.target.client()?;
         let candidates = self.list_candidates();
         let parts = candidates.iter().filter(|it| matches!(it.content, Content::Part));
-        let parts = Vec::from_iter(parts.map(|it| it.file.as_path()));
+        let parts: Vec<_> = parts.map(|it| it.file.as_path()).collect();
         let mut stored = 0;
         let mut skipped = 0;
         let mut refused = 0;

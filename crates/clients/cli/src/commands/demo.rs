@@ -119,7 +119,7 @@ async fn push(
     [from_ms, until_ms]: [i64; 2],
     length_ms: i64,
 ) -> anyhow::Result<()> {
-    let starts = Vec::from_iter((from_ms..until_ms).step_by(length_ms as usize));
+    let starts: Vec<_> = (from_ms..until_ms).step_by(length_ms as usize).collect();
     let send = async |starts: &[i64]| {
         let request = PushRequest {
             series: starts.iter().flat_map(|at_ms| generator.profile_fleet(*at_ms, length_ms)).collect(),

@@ -121,10 +121,9 @@ impl Gate {
     fn print(&self, mut report: BenchmarkCheckReport) -> anyhow::Result<()> {
         match self.output {
             GateFormat::Json => {
-                report
-                    .describe_runs_and_uncompared_benchmarks(str::to_owned)
-                    .iter()
-                    .for_each(|fact| print_to_stderr(&escape_line_breaks(fact)));
+                for fact in &report.describe_runs_and_uncompared_benchmarks(str::to_owned) {
+                    print_to_stderr(&escape_line_breaks(fact));
+                }
                 let nothing = Comparison::default();
                 let document =
                     GateDocument { deciding: report.worst_benchmark_comparison().unwrap_or(&nothing), report: &report };

@@ -88,7 +88,7 @@ impl Overview {
         {
             bail!(ErrorWithExitCode::Empty(explain_empty(&open_queries(client, selector, None, range).await).await));
         }
-        let links = Vec::from_iter(overview.findings.iter().map(|it| target.finding_link(&client, it)));
+        let links: Vec<_> = overview.findings.iter().map(|it| target.finding_link(&client, it)).collect();
         self.common.print(&overview, |screen| draw_overview(&overview, &links, Zone::local(), screen))
     }
 }

@@ -315,7 +315,9 @@ fn report(sources: &[PushInput], outcomes: Vec<anyhow::Result<Option<PushOutcome
             Ok(Some((format, skipped))) => {
                 all += 1;
                 print_to_stdout(&format!("pushed {path} ({}){}\n", format.name(), source.labels()))?;
-                skipped.iter().try_for_each(|sentence| print_to_stdout(&format!("  {sentence}\n")))?;
+                for sentence in &skipped {
+                    print_to_stdout(&format!("  {sentence}\n"))?;
+                }
             }
             Ok(None) => print_to_stderr(&format!("skipped {path}: not a profile in a known format")),
             Err(error) if sources.len() == 1 => return Err(error),

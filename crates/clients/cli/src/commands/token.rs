@@ -26,7 +26,9 @@ pub(crate) struct Token {
 impl Token {
     pub(crate) fn run(self) -> anyhow::Result<()> {
         let grant = TokenGrant::parse(&self.tenants.join(","), &self.rights.join(",")).map_err(Error::msg)?;
-        grant.tenants.list_warnings().iter().for_each(|warning| print_to_stderr(warning));
+        for warning in &grant.tenants.list_warnings() {
+            print_to_stderr(warning);
+        }
         let generate = if self.datadog { generate_datadog_token } else { generate_token };
         let drawn = generate(&grant, &self.name).map_err(Error::msg)?;
         print_to_stdout(&format!("{}\n{}\n", drawn.token.expose(), drawn.line))

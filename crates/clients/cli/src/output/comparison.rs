@@ -35,7 +35,9 @@ pub(crate) fn summary(found: &Comparison, screen: &Screen) -> String {
 
 /// Writes the server's notes to standard error.
 pub(crate) fn show_notes(found: &Comparison, screen: &Screen) {
-    found.notes.iter().for_each(|note| print_to_stderr(&format!("note: {}", screen.escape_sentence(&note.text))));
+    for note in &found.notes {
+        print_to_stderr(&format!("note: {}", screen.escape_sentence(&note.text)));
+    }
 }
 
 /// Returns the changed functions as rows for CSV.

@@ -21,7 +21,7 @@ pub(crate) fn finding(finding: &Finding, link: &str, zone: Zone, screen: &Screen
     let row = finding.write_row(&with_tenant(&finding.tenant, &finding.title), |ms| zone.show_minute(ms));
     let ending = finding.ending.filter(|ending| *ending != Ending::Recovered).map_or("", Ending::describe);
     let facts = [finding.kind.name(), state, ending, &finding.cost_text].into_iter().filter(|fact| !fact.is_empty());
-    let facts = screen.escape_sentence(&Vec::from_iter(facts).join(", "));
+    let facts = screen.escape_sentence(&facts.into_iter().collect::<Vec<_>>().join(", "));
     let mut out = format!("{} ({facts})\n", screen.paint(BOLD, &screen.escape_name(&row)));
     for text in [&finding.summary, &finding.remedy].into_iter().filter(|text| !text.is_empty()) {
         out += &screen.paragraph(text, INDENT);

@@ -112,7 +112,7 @@ impl HtmlPage {
 fn compare_functions([old_runs, new_runs]: &[Vec<BenchmarkRun>; 2]) -> Vec<Function> {
     let list_costs = |runs: &[BenchmarkRun]| {
         let weight = 1.0 / runs.len() as f64;
-        Vec::from_iter(runs.iter().flat_map(|run| list_function_costs(&run.filtered, weight)))
+        runs.iter().flat_map(|run| list_function_costs(&run.filtered, weight)).collect::<Vec<_>>()
     };
     let mut by_name: BTreeMap<String, Function> = BTreeMap::new();
     for cost in list_costs(old_runs) {
@@ -124,7 +124,7 @@ fn compare_functions([old_runs, new_runs]: &[Vec<BenchmarkRun>; 2]) -> Vec<Funct
         function.total += cost.total;
         function.change += cost.own;
     }
-    let mut functions = Vec::from_iter(by_name.into_iter().map(|(name, function)| Function { name, ..function }));
+    let mut functions: Vec<_> = by_name.into_iter().map(|(name, function)| Function { name, ..function }).collect();
     functions.sort_by(|one, other| other.change.abs().total_cmp(&one.change.abs()));
     functions
 }

@@ -48,7 +48,7 @@ pub(crate) fn draw_trace(report: &TraceReport, screen: &Screen) -> String {
     let mut parts = vec![title + &screen.paragraph(&report.summary, 0)];
     for part in &report.parts {
         let facts = [&part.to.service, &part.endpoint, &part.pod].map(String::as_str).into_iter();
-        let facts = Vec::from_iter(facts.filter(|fact| !fact.is_empty())).join(", ");
+        let facts = facts.filter(|fact| !fact.is_empty()).collect::<Vec<_>>().join(", ");
         let title = heading(&format!("{facts}: {} {}", part.title, part.text), screen);
         parts.push(
             title
@@ -81,7 +81,7 @@ fn draw_lead(lead: &Lead, zone: Option<Zone>, screen: &Screen) -> String {
     let period = show(lead.since_ms).map(|since| describe_period(&since, show(lead.ended_ms).as_deref()));
     let harm = lead.harm.map_or("", |harm| harm.describe());
     let columns = [&lead.to.service, harm, &lead.to.function, &lead.change, &period.unwrap_or_default()];
-    let row = Vec::from_iter(columns.into_iter().filter(|column| !column.is_empty())).join(" · ");
+    let row = columns.into_iter().filter(|column| !column.is_empty()).collect::<Vec<_>>().join(" · ");
     let title = heading(&format!("{row} ({})", lead.kind.name().replace('_', "-")), screen);
     title + &screen.paragraph(&lead.text, 2) + &place + &line(&shell_command_for_query(&lead.to), screen)
 }
@@ -102,7 +102,7 @@ fn draw_kind(kind: &ProfileTypeOverview, zone: Zone, screen: &Screen) -> String 
 
 /// Draws a time series as a sparkline. If one column covers several values, it shows their maximum, so that a spike stays visible.
 fn draw_chart(series: &[Option<f64>], screen: &Screen) -> String {
-    let levels = Vec::from_iter(screen.symbol("▁▂▃▄▅▆▇█", "_.-=*#").chars());
+    let levels: Vec<_> = screen.symbol("▁▂▃▄▅▆▇█", "_.-=*#").chars().collect();
     let highest_of = |steps: &[Option<f64>]| steps.iter().flatten().copied().reduce(f64::max);
     let highest = highest_of(series).unwrap_or_default().max(f64::MIN_POSITIVE);
     let level_of = |value: f64| levels[(value / highest * (levels.len() - 1) as f64).round() as usize];
@@ -123,11 +123,11 @@ fn draw_functions(functions: &[FunctionWithHottestLine], unit: &str, screen: &Sc
 
 fn draw_costs(title: &str, rows: &[EndpointOrPodCosts], screen: &Screen) -> String {
     let draw = |row: &EndpointOrPodCosts| {
-        let costs =
-            Vec::from_iter(row.costs.iter().map(|cost| format!("{} {}", profile_kind_title(&cost.to.kind), cost.text)));
+        let costs: Vec<_> =
+            row.costs.iter().map(|cost| format!("{} {}", profile_kind_title(&cost.to.kind), cost.text)).collect();
         screen.paragraph(&format!("{}: {}", row.value, costs.join(", ")), 2)
     };
-    if rows.is_empty() { String::new() } else { heading(title, screen) + &String::from_iter(rows.iter().map(draw)) }
+    if rows.is_empty() { String::new() } else { heading(title, screen) + &rows.iter().map(draw).collect::<String>() }
 }
 
 fn draw_remarks(missing: &[ProfilingSetupHint], notes: &[QueryResultCaveat], screen: &Screen) -> String {
@@ -144,7 +144,7 @@ mod tests {
         let mut series = vec![Some(0.0); 120];
         series[4] = Some(9.0);
         series[6..9].fill(None);
-        let chart = Vec::from_iter(draw_chart(&series, &Screen::PIPE).chars());
+        let chart: Vec<_> = draw_chart(&series, &Screen::PIPE).chars().collect();
         assert!(chart.len() == CHART_COLUMNS && chart[1] != chart[0] && chart[2] == ' ', "{chart:?}");
         assert_eq!(draw_chart(&[], &Screen::PIPE), "");
     }

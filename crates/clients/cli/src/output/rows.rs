@@ -58,13 +58,13 @@ impl Rows {
             (Value::String(text), _) => escape_controls(&escape_line_breaks(text)).into_owned(),
             (Value::Bool(is), _) => if *is { "yes" } else { "no" }.to_owned(),
             (Value::Object(counts), _) => {
-                Vec::from_iter(counts.iter().map(|(name, count)| format!("{name} {count}"))).join(", ")
+                counts.iter().map(|(name, count)| format!("{name} {count}")).collect::<Vec<_>>().join(", ")
             }
             _ => cell(value),
         };
         let title =
             |name: &&str| name.trim_start_matches("is_").replace("at_ms", "at").replace('_', " ").to_uppercase();
-        let mut lines = vec![Vec::from_iter(self.columns.iter().map(title))];
+        let mut lines = vec![self.columns.iter().map(title).collect::<Vec<_>>()];
         lines.extend(self.rows.iter().map(|row| self.columns.iter().zip(row).map(show).collect()));
         for at in 0..self.columns.len() {
             let width = lines.iter().map(|line| measure_text_width(&line[at])).max().unwrap_or(0);

@@ -120,7 +120,9 @@ fn write_lines(page: &mut Page, report: &AggregatedProfileReport) {
         let json = json!({ "at": escape(&place.to_string()), "own_reading": reading(own.value), "total_reading": reading(total.value) });
         Row { weight: total.value, text, json }
     };
-    report.notes.iter().filter(|note| note.kind == "several_versions").for_each(|note| page.note(&note.text));
+    for note in report.notes.iter().filter(|note| note.kind == "several_versions") {
+        page.note(&note.text);
+    }
     page.line("Lines, with own and total cost:");
     let left_out = page.rows("lines", report.lines.iter().map(row).collect(), 0.3);
     page.left_out("lines", left_out, "cheaper lines are left out: raise max_bytes.");

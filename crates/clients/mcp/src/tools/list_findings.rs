@@ -76,7 +76,7 @@ pub(super) fn row(finding: &Finding, site: &McpToolSettings) -> Row {
     let since = show(finding.since_ms);
     let place = finding.place.as_ref().map(ToString::to_string);
     let code = [Some(function), place.as_ref()].into_iter().flatten().filter(|text| !text.is_empty());
-    let code = Vec::from_iter(code.map(|text| quote(text))).join(", ");
+    let code = code.map(|text| quote(text)).collect::<Vec<_>>().join(", ");
     let quoted = Finding { function: code, place: None, change: escape(&finding.change), ..finding.clone() };
     let first = quoted.write_row(&format!("{}{owner}", quote(&finding.title)), show);
     let mut lines = vec![

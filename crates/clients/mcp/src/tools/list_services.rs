@@ -206,7 +206,9 @@ async fn fetch_costs(ranking: &Ranking<'_>, context: &Context) -> Result<Costs, 
 /// The most common set of profile types among the services.
 fn common_types<'a>(sets: impl Iterator<Item = &'a [String]>) -> &'a [String] {
     let mut count: BTreeMap<&[String], usize> = BTreeMap::new();
-    sets.for_each(|types| *count.entry(types).or_default() += 1);
+    for types in sets {
+        *count.entry(types).or_default() += 1;
+    }
     count.into_iter().max_by_key(|(_, count)| *count).map(|(types, _)| types).unwrap_or_default()
 }
 

@@ -178,7 +178,7 @@ fn kind_row(kind: &ProfileTypeOverview) -> Row {
 }
 
 fn costs_row(what: &str, row: &EndpointOrPodCosts) -> Row {
-    let costs = Vec::from_iter(row.costs.iter().map(|cost| escape(&format!("{} {}", cost.to.kind, cost.text))));
+    let costs: Vec<_> = row.costs.iter().map(|cost| escape(&format!("{} {}", cost.to.kind, cost.text))).collect();
     text_row(format!("{what} {}: mean {}", quote(&row.value), costs.join(", ")))
 }
 

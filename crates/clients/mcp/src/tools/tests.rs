@@ -91,7 +91,9 @@ impl Form {
         let mut costs: BTreeMap<&str, [i64; 2]> = BTreeMap::new();
         for (stack, value) in stacks() {
             costs.entry(stack[stack.len() - 1]).or_default()[0] += value;
-            stack.iter().for_each(|name| costs.entry(name).or_default()[1] += value);
+            for name in &stack {
+                costs.entry(name).or_default()[1] += value;
+            }
         }
         let named = self.all("function");
         let regex = self.all("regex").pop().map(|text| FunctionRegex::new(text).unwrap());
@@ -142,7 +144,9 @@ fn add_calls(
     }
     let mut below: Vec<_> = below.into_values().collect();
     below.sort_by_key(|paths| -sum(paths));
-    below.iter().for_each(|paths| add_calls(paths, depth + 1, amount, rows));
+    for paths in &below {
+        add_calls(paths, depth + 1, amount, rows);
+    }
 }
 
 /// Fakes `/api/v1/readings`. Every group and every step has the values of the whole selection.

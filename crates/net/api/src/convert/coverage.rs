@@ -24,7 +24,9 @@ pub(super) fn encode_sample_labels(labels: &SampleLabelNamesByService) -> Vec<v1
 pub(super) fn decode_sample_labels(services: &[v1::SampleLabels]) -> SampleLabelNamesByService {
     let mut labels = SampleLabelNamesByService::default();
     for service in services {
-        service.names.iter().for_each(|name| labels.insert(&service.service_name, name));
+        for name in &service.names {
+            labels.insert(&service.service_name, name);
+        }
     }
     labels
 }
@@ -129,7 +131,7 @@ impl TryFrom<v1::ProcessCoverage> for ProcessCoverage {
         let member = |member: process_coverage::Member| {
             Some(PoolMember { process: member.process, summary: summary(member.burst?) })
         };
-        let mut members = Vec::from_iter(process.members.into_iter().filter_map(member));
+        let mut members: Vec<_> = process.members.into_iter().filter_map(member).collect();
         PoolMember::sort_and_join(&mut members);
         Ok(Self {
             members,

@@ -42,15 +42,17 @@ fn encode_tree(tree: &TrieSum, known: &KnownTries) -> v1::TrieValues {
     let unit = FastDivisorForMultiples::new(greatest_common_divisor(tree.self_values()));
     let mut values = Vec::with_capacity(tree.self_values().size_hint().0);
     VarintWriter::append(&mut values, |writer| {
-        tree.self_values().for_each(|value| writer.put_signed(unit.divide_exact(value)));
+        for value in tree.self_values() {
+            writer.put_signed(unit.divide_exact(value));
+        }
     });
     let mut distances = Vec::with_capacity(values.len());
     VarintWriter::append(&mut distances, |writer| {
         let mut previous = 0;
-        tree.ids_of_nodes_with_values().for_each(|node| {
+        for node in tree.ids_of_nodes_with_values() {
             writer.put(u64::from(node - previous));
             previous = node;
-        });
+        }
     });
     v1::TrieValues { trie: Some(trie), node_distances: distances.into(), values: values.into(), unit: unit.value() }
 }

@@ -43,7 +43,9 @@ impl DailyUsage {
             only_tenant.into_iter().flat_map(|tenant| other.0.range(format!("{tenant}@")..format!("{tenant}A")));
         for (tenant, services) in other.0.iter().take_while(|_| only_tenant.is_none()).chain(first).chain(later) {
             let own = self.0.entry(tenant.clone()).or_default();
-            services.iter().for_each(|(service, work)| own.entry(service.clone()).or_default().add(work));
+            for (service, work) in services {
+                own.entry(service.clone()).or_default().add(work);
+            }
         }
     }
 }
@@ -97,10 +99,9 @@ impl UsageMeter {
     /// Adds these usage counters to `destination`, for one tenant or, if `only_tenant` is `None`, for all. Its keys are days since
     /// 1 January 1970.
     pub fn add_daily_usage_into(&self, destination: &mut BTreeMap<i64, DailyUsage>, only_tenant: Option<&str>) {
-        self.days
-            .lock()
-            .iter()
-            .for_each(|(day, (own, _))| destination.entry(*day).or_default().add_counters_from(own, only_tenant));
+        for (day, (own, _)) in self.days.lock().iter() {
+            destination.entry(*day).or_default().add_counters_from(own, only_tenant);
+        }
     }
 
     /// The size of a tenant's blocks, as a compactor last reported it. Sizes are reported only for tenants with a storage limit.

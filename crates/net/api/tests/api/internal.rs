@@ -361,7 +361,9 @@ fn a_partial_top_k_survives() {
 #[test]
 fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
     let mut tree = Tree::default();
-    (0..100).for_each(|at| tree.add(["main", &format!("a_function_with_a_long_name_{at}")], 10 * (at + 1)));
+    for at in 0..100 {
+        tree.add(["main", &format!("a_function_with_a_long_name_{at}")], 10 * (at + 1));
+    }
     let source = TrieSum::from(&tree);
     let asking = |known: KnownTries| {
         let demand = TopKDemand {
@@ -424,7 +426,9 @@ fn an_answer_counts_only_whole() {
         let mut assembler = QueryAnswerChunkAssembler::new(&table_query(false), 16 << 20);
         let mut kept = chunks.clone();
         kept.remove(missing);
-        kept.into_iter().for_each(|chunk| assembler.add_chunk(chunk).unwrap());
+        for chunk in kept {
+            assembler.add_chunk(chunk).unwrap();
+        }
         assert_eq!(assembler.finish().unwrap_err().code, ErrorCode::Unavailable);
     }
     let mut small = QueryAnswerChunkAssembler::new(&table_query(false), 2 << 20);

@@ -14,7 +14,7 @@ use crate::{AccessRight, TENANT_HEADER, TenancyMode, TenantScope};
 pub(super) fn name_caller(identity: &Identity, required: RequiredAccess, tenancy: TenancyMode) -> Arc<str> {
     match find_own_tenants(identity, tenancy).filter(|_| required == RequiredAccess::TenantAdmin) {
         Some(own) => {
-            let tenants = Vec::from_iter(own.iter().map(TenantId::as_str)).join(", ");
+            let tenants = own.iter().map(TenantId::as_str).collect::<Vec<_>>().join(", ");
             format!("tenant {tenants}: {}", identity.name).into()
         }
         None => Arc::clone(&identity.name),

@@ -30,7 +30,9 @@ async fn open_busy(limit: &Arc<ConnectionLimit>, tenant: &'static str, count: us
 
 async fn open_idle(limit: &Arc<ConnectionLimit>, tenant: &'static str, count: usize) -> Vec<Slot> {
     let slots = open_busy(limit, tenant, count).await;
-    slots.iter().for_each(Slot::end_work);
+    for slot in slots.iter() {
+        slot.end_work();
+    }
     slots
 }
 

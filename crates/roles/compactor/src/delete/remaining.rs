@@ -49,9 +49,8 @@ impl Compactor {
     ) -> Result<Option<UndeletedDataNotice>, MergeError> {
         let mut kept = KeptSums::default();
         let services = ServiceNamesInSelector::from_selector(&predicate.selector);
-        let sums = Vec::from_iter(
-            state.blocks.values().filter(|meta| meta.is_hourly && fence.may_cover_any_rows(&meta.log_ranges)),
-        );
+        let sums: Vec<_> =
+            state.blocks.values().filter(|meta| meta.is_hourly && fence.may_cover_any_rows(&meta.log_ranges)).collect();
         for meta in sums {
             let (from, to) = times_of_sums(predicate);
             if from.0 <= meta.max_time_ns && meta.min_time_ns <= to.0 && services.any_may_be_in_block(meta) {
@@ -82,7 +81,7 @@ impl Compactor {
         let admitted = admitted.filter(|part| {
             predicate.selector.may_match_series_with_label(label_name::SERVICE_NAME, &part.service_name)
         });
-        let parts = Vec::from_iter(admitted.map(|part| part.part));
+        let parts: Vec<_> = admitted.map(|part| part.part).collect();
         let needs = PartitionDataToRead { profiles: true, ..PartitionDataToRead::default() };
         let (from, to) = times_of_sums(predicate);
         let start = predicate.range.start().0;
@@ -91,11 +90,10 @@ impl Compactor {
             let _ahead = reader.read_ahead(run, needs).await?;
             for &part in run {
                 let entries = reader.read_partition_series(part).await?;
-                let matches =
-                    Vec::from_iter(entries.iter().map(|entry| predicate.match_series(reader.meta(), &entry.labels)));
-                let series = Vec::from_iter(
-                    (0..entries.len() as u32).filter(|at| matches[*at as usize] != SeriesMatchOutcome::No),
-                );
+                let matches: Vec<_> =
+                    entries.iter().map(|entry| predicate.match_series(reader.meta(), &entry.labels)).collect();
+                let series: Vec<_> =
+                    (0..entries.len() as u32).filter(|at| matches[*at as usize] != SeriesMatchOutcome::No).collect();
                 let mut add = |at: u32, rows: &[ProfileRow]| {
                     for sum in rows.iter().map(|row| hourly::summarise_pushes_in_row(row, true)) {
                         // Skip hourly sums that end before the delete's time range. If the summed profiles had no duration, the end of the
@@ -132,7 +130,7 @@ fn times_of_sums(predicate: &DeletePredicate) -> (TimestampNs, TimestampNs) {
 impl KeptSums {
     fn describe(&self) -> Option<String> {
         self.hours?;
-        let names = Vec::from_iter(self.lost_labels.iter().map(|name| format!("{name:?}"))).join(" or ");
+        let names = self.lost_labels.iter().map(|name| format!("{name:?}")).collect::<Vec<_>>().join(" or ");
         let causes = [
             (!names.is_empty()).then(|| format!("they were made without the label {names}")),
             self.is_hour_cut.then(|| "the range has only a part of their hour".to_owned()),
@@ -140,7 +138,7 @@ impl KeptSums {
         Some(format!(
             "Hourly sums stay that hold {} profiles, any of which can match. They cannot be divided, and {}.",
             self.profiles,
-            Vec::from_iter(causes.into_iter().flatten()).join(", or ")
+            causes.into_iter().flatten().collect::<Vec<_>>().join(", or ")
         ))
     }
 
@@ -152,9 +150,9 @@ impl KeptSums {
                 .flat_map(|char| r"\.+*?()|[]{}^$".contains(char).then_some('\\').into_iter().chain([char]))
                 .collect()
         };
-        let services = match Vec::from_iter(&self.services)[..] {
+        let services = match self.services.iter().collect::<Vec<_>>()[..] {
             [only] => Matcher::new(label_name::SERVICE_NAME, MatchOp::Equal, only).ok(),
-            ref all => Some(Vec::from_iter(all.iter().copied().map(escape)).join("|"))
+            ref all => Some(all.iter().copied().map(escape).collect::<Vec<_>>().join("|"))
                 .filter(|pattern| pattern.len() <= SERVICE_BYTES_MAX)
                 .and_then(|pattern| Matcher::new(label_name::SERVICE_NAME, MatchOp::Matches, &pattern).ok()),
         };

@@ -30,7 +30,7 @@ impl Compactor {
         predicate: &DeletePredicate,
     ) -> Result<Rewritten, ProfileDeletionError> {
         let list_below_fence = |state: &CatalogState| {
-            Vec::from_iter(state.blocks.values().filter(|meta| fence.may_cover_any_rows(&meta.log_ranges)).cloned())
+            state.blocks.values().filter(|meta| fence.may_cover_any_rows(&meta.log_ranges)).cloned().collect::<Vec<_>>()
         };
         let candidates = list_below_fence(&*self.deps.catalog.load(tenant).await?);
         let leaving =
@@ -153,7 +153,7 @@ impl Compactor {
         let outcome = self
             .deps
             .catalog
-            .replace_blocks(tenant, &[source.ulid], Vec::from_iter(rest), RemovalReason::Deleted)
+            .replace_blocks(tenant, &[source.ulid], rest.into_iter().collect::<Vec<_>>(), RemovalReason::Deleted)
             .await?;
         let RemovedRows { block, profiles, samples, bytes, .. } = removed;
         match outcome {

@@ -65,7 +65,7 @@ impl ResultBlocks {
             parts.push(Part { ulid, level, shard, period, writer, open: None });
         }
         let hourly_labels = match &task.hourly_labels {
-            Some(kept) => Some(Vec::from_iter(BTreeSet::from_iter(kept.iter().cloned()))),
+            Some(kept) => Some(kept.iter().cloned().collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>()),
             None => {
                 let mut all = sources.iter().map(|reader| reader.meta().hourly_labels.as_ref());
                 all.next().flatten().filter(|first| all.all(|other| other == Some(*first))).cloned()

@@ -91,7 +91,7 @@ impl<'a> RowsMerger<'a> {
         period: RowTimeBounds,
         symbols: &dyn SymbolSource,
     ) -> Result<UsedStacks, MergeError> {
-        let series = Vec::from_iter(slices.iter().flat_map(|slice| &slice.series));
+        let series: Vec<_> = slices.iter().flat_map(|slice| &slice.series).collect();
         let keeps_all = series.iter().all(|one| matches!(one.filter, RowFilter::All));
         let mut used = UsedStacks { stacks: cleared_stack_usage_mask(symbols), samples: 0 };
         for (at, input) in self.inputs.iter().enumerate() {
@@ -103,7 +103,11 @@ impl<'a> RowsMerger<'a> {
             // rows need not be read to find them.
             if keeps_all && is_inside && wanted.len() as u64 == stored.series {
                 match &input.stacks {
-                    Some(stacks) => stacks.iter().for_each(|stack| used.stacks[*stack as usize] = true),
+                    Some(stacks) => {
+                        for stack in stacks {
+                            used.stacks[*stack as usize] = true;
+                        }
+                    }
                     None => used.stacks.fill(true),
                 }
                 used.samples += stored.samples;
@@ -122,7 +126,7 @@ impl<'a> RowsMerger<'a> {
             let to = TimestampNs(period.last_ns);
             // Request all columns, although only the stacks are needed. A read of all columns bypasses the block reader's cache, so the
             // data does not stay in memory afterwards.
-            let ids = Vec::from_iter(wanted.keys().copied());
+            let ids: Vec<_> = wanted.keys().copied().collect();
             let read = reader.read_sample_batches(input.part, &ids, from, to, ALL_COLUMNS, &mut mark).await;
             read.map_err(|source| MergeError::Read { block: reader.meta().ulid, source })?;
         }

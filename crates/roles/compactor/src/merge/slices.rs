@@ -178,7 +178,7 @@ mod tests {
         let whole = |samples| whole_series(vec![MergedSeries { samples, ..MergedSeries::default() }]);
         let piece = || Slice { period: RowTimeBounds { first_ns: 5, ..RowTimeBounds::UNBOUNDED }, ..whole(1) };
         let slices = vec![whole(4), whole(6), whole(1), piece(), piece(), whole(1), whole(11), whole(0)];
-        let counts = Vec::from_iter(join_slices(slices, 10 * KEPT_SAMPLE_BYTES).iter().map(Vec::len));
+        let counts: Vec<_> = join_slices(slices, 10 * KEPT_SAMPLE_BYTES).iter().map(Vec::len).collect();
         assert_eq!(counts, [2, 1, 1, 1, 1, 1, 1]);
     }
 

@@ -116,7 +116,7 @@ impl Compactor {
         oldest: &[&Candidate],
         cause: EvictionCause,
     ) -> Result<u64, CatalogError> {
-        let blocks = Vec::from_iter(oldest.iter().map(|candidate| candidate.block));
+        let blocks: Vec<_> = oldest.iter().map(|candidate| candidate.block).collect();
         let leaving = describe_blocks_to_remove(blocks.iter().map(|block| &*state.blocks[block]));
         self.begin_removal(tenant, &leaving).await;
         let removed = self.deps.catalog.delete_expired_blocks_now(tenant, &blocks).await;

@@ -54,7 +54,7 @@ impl Compactor {
                 |meta: &Arc<BlockMeta>| sizes.get(&block_folder(tenant, meta.ulid)).copied().unwrap_or(meta.bytes);
             lasting_bytes += state.blocks.values().map(size_of).sum::<u64>();
         }
-        let counted_tenants = BTreeSet::from_iter(states.keys().map(TenantId::as_str));
+        let counted_tenants: BTreeSet<_> = states.keys().map(TenantId::as_str).collect();
         for (folder, bytes) in &sizes {
             let mut names = folder.split('/').skip(1);
             let is_counted_tenant = names.next().is_some_and(|tenant| counted_tenants.contains(tenant));

@@ -98,7 +98,7 @@ async fn a_service_with_more_rows_than_fit_into_memory_is_still_one_partition() 
         MergeOutcome::Committed
     );
     let state = world.state().await;
-    assert_eq!(Vec::from_iter(state.blocks.values().map(|block| block.partitions.len())), [1]);
+    assert_eq!(state.blocks.values().map(|block| block.partitions.len()).collect::<Vec<_>>(), [1]);
     check(&world.answers().await, &before, "after a merge");
 }
 

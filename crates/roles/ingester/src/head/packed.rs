@@ -103,14 +103,14 @@ mod tests {
             round_trip(&[u32::MAX, 0, 0], &[first, second, first]);
         }
         for count in 0..100 {
-            let stacks = Vec::from_iter((0..count).map(|number: u32| number.pow(4)));
-            round_trip(&stacks, &Vec::from_iter((0..count).map(|number| i64::from(number % 7).pow(6) + 1)));
+            let stacks: Vec<_> = (0..count).map(|number: u32| number.pow(4)).collect();
+            round_trip(&stacks, &(0..count).map(|number| i64::from(number % 7).pow(6) + 1).collect::<Vec<_>>());
         }
     }
 
     #[test]
     fn a_sample_of_a_cpu_profile_takes_two_or_three_bytes() {
         assert_eq!(round_trip(&[5, 100, 1000], &[30_000_000, 10_000_000, 20_000_000]), 4 + 3 * 3);
-        assert_eq!(round_trip(&Vec::from_iter(0..100), &[10_000_000; 100]), 4 + 100 * 2);
+        assert_eq!(round_trip(&(0..100).collect::<Vec<_>>(), &[10_000_000; 100]), 4 + 100 * 2);
     }
 }

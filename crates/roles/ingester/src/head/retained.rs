@@ -82,7 +82,7 @@ impl TenantHead {
     pub(crate) fn drop_retained(&self, memory: &MemoryAccount, cutoff: Duration) {
         let mut state = self.state.lock();
         let count = state.retained.iter().take_while(|flush| flush.committed_at <= cutoff).count();
-        let dropped = Vec::from_iter(state.retained.drain(..count));
+        let dropped: Vec<_> = state.retained.drain(..count).collect();
         for flush in &dropped {
             flush.raise_watermarks(&mut state.oldest_watermarks);
             memory.release_retained(flush.generations.iter().map(|generation| generation.bytes).sum());

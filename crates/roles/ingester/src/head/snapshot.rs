@@ -90,9 +90,9 @@ impl TenantHead {
     /// Takes a snapshot of the rows after the request's watermarks, and of the offered blocks that are still in memory. Returns `None` if
     /// the watermarks are outdated.
     pub(crate) fn snapshot(&self, request: &IngesterQuery) -> Option<HeadSnapshot> {
-        let watermarks = HashMap::<_, _>::from_iter(request.watermarks.iter().map(|mark| (&mark.log, mark.through)));
+        let watermarks: HashMap<_, _> = request.watermarks.iter().map(|mark| (&mark.log, mark.through)).collect();
         let through = |log: &String| watermarks.get(log).copied().unwrap_or_default();
-        let offered = HashSet::<_>::from_iter(request.offered_blocks.iter().map(|block| &block.id));
+        let offered: HashSet<_> = request.offered_blocks.iter().map(|block| &block.id).collect();
         let mut builder = SnapshotBuilder::new(&request.query);
 
         let state = self.state.lock();
@@ -100,13 +100,17 @@ impl TenantHead {
         if request.catalog_version < state.first_version || is_outdated {
             return None;
         }
-        state.open.values().for_each(|generation| builder.add_rows_above(generation, through(&generation.log)));
+        for generation in state.open.values() {
+            builder.add_rows_above(generation, through(&generation.log));
+        }
         let flushing = state.flushing.clone();
         let retained = state.retained.clone();
         // The other generations no longer change, and pushes need the lock.
         drop(state);
 
-        flushing.iter().for_each(|generation| builder.add_rows_above(generation, through(&generation.log)));
+        for generation in &flushing {
+            builder.add_rows_above(generation, through(&generation.log));
+        }
         for flush in retained {
             let answered = flush.block.as_ref().filter(|block| offered.contains(block));
             builder.snapshot.answered_blocks.extend(answered.cloned());
@@ -334,7 +338,9 @@ impl SnapshotPartition {
         let contents = self.pieces.iter().map(|piece| (piece.revision, piece.above, piece.list_series_in(&self.range)));
         PartitionInfo {
             part,
-            rows_id: self.needs_id.then(|| PartitionContentId::Head(CacheKey::from_inputs(&Vec::from_iter(contents)))),
+            rows_id: self
+                .needs_id
+                .then(|| PartitionContentId::Head(CacheKey::from_inputs(&contents.into_iter().collect::<Vec<_>>()))),
             service_name: Arc::clone(&self.service_name),
             profile_types: self.profile_types.iter().cloned().collect(),
             native_build_ids: self.symbols.native_build_ids(),
@@ -346,8 +352,8 @@ impl SnapshotPartition {
     fn prefetch(&self, series: &[u32], times: &RangeInclusive<i64>, reads_samples: bool) {
         let joined = self.series();
         let places = series.iter().flat_map(|series| joined.places_of(*series));
-        let heads =
-            Vec::from_iter(places.map(|place| &self.pieces[place.piece as usize].series[place.within as usize]));
+        let heads: Vec<_> =
+            places.map(|place| &self.pieces[place.piece as usize].series[place.within as usize]).collect();
         prefetch(heads.iter().copied().filter(|head| head.overlaps(times)), reads_samples);
     }
 

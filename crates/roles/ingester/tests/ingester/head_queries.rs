@@ -36,7 +36,7 @@ async fn read_table(process: &Process, stacks: &str) -> String {
     .with_filter(SampleFilter { stacks: Some(StackFilter::parse(stacks).unwrap().into()), ..SampleFilter::default() });
     let answer = process.ingester.query(IngesterQuery { query, ..request }).await.unwrap();
     let table = FunctionTable::try_from(answer.result).unwrap().rows().next().unwrap().1.unpack();
-    Vec::from_iter(table.iter().map(|(name, [own, total])| format!("{name} {own}/{total}"))).join(", ")
+    table.iter().map(|(name, [own, total])| format!("{name} {own}/{total}")).collect::<Vec<_>>().join(", ")
 }
 
 #[tokio::test]

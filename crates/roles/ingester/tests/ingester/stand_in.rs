@@ -291,5 +291,5 @@ async fn an_ingester_starts_although_an_empty_segment_is_deleted_during_its_repl
 
     let answer = back.ingester.query(back.plan().await).await.unwrap();
     let PartialResult::Strings(services) = answer.result else { panic!("expected strings") };
-    assert_eq!((Vec::from_iter(services), answer.stats.excluded), (vec!["a".to_owned()], Vec::new()));
+    assert_eq!((services.into_iter().collect::<Vec<_>>(), answer.stats.excluded), (vec!["a".to_owned()], Vec::new()));
 }

@@ -218,7 +218,7 @@ async fn store_gateways_read_the_blocks_that_no_ingester_has_answered_for() {
     let gateways = FakeSource::steady("block");
     let seen = CachedCatalog { known: Arc::clone(&catalog), newest: Arc::clone(&catalog) };
     ask_on(seen, "t", &FakeSource::steady("head"), &gateways, &everything()).await.unwrap();
-    let asked = BTreeSet::from_iter(gateways.asked());
+    let asked: BTreeSet<_> = gateways.asked().into_iter().collect();
     assert_eq!(asked, [format!("t {},{}", ulid(1), ulid(2)), format!("t {}", ulid(4))].into());
 }
 
@@ -487,9 +487,9 @@ impl Services {
         let at = TimestampNs(0);
         let place = FunctionOccurrence { profile_types: no_files.clone(), files: no_files, first: at, last: at };
         let mut index = FunctionSearchResult::new(10);
-        self.0
-            .clone()
-            .for_each(|service| index.record_function_in_service("main", &service.to_string(), place.clone()));
+        for service in self.0.clone() {
+            index.record_function_in_service("main", &service.to_string(), place.clone());
+        }
         PartialAnswer { result: PartialResult::Functions(index), stats: QueryStats::default() }
     }
 }

@@ -31,9 +31,9 @@ impl Plan {
     /// Builds the request for the offered blocks that no ingester has answered for. Returns `None` if there are no such blocks.
     pub(crate) fn request_declined_blocks(&self, answered: &[String]) -> Option<StoreGatewayQuery> {
         let IngesterQuery { tenant, offered_blocks, query, is_background, memory, .. } = &self.ingesters;
-        let answered = HashSet::<&String>::from_iter(answered);
+        let answered: HashSet<&String> = answered.iter().collect();
         let offered = offered_blocks.iter().map(|block| &block.id);
-        let blocks = Vec::from_iter(offered.filter(|id| !answered.contains(id)).cloned());
+        let blocks: Vec<_> = offered.filter(|id| !answered.contains(id)).cloned().collect();
         (!blocks.is_empty()).then(|| StoreGatewayQuery {
             tenant: tenant.clone(),
             blocks,

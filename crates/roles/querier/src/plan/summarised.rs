@@ -94,7 +94,9 @@ impl Plan {
         let wants_values = matches!(query.kind, Kind::LabelValues(_));
         let result = run_blocking(move || list(&services, &names, wants_values)).await??;
         self.catalog_answer = Some(PartialAnswer { result, stats: QueryStats::default() });
-        self.gateways.iter_mut().for_each(|gateways| gateways.blocks.retain(|block| !answered.contains(block)));
+        for gateways in &mut self.gateways {
+            gateways.blocks.retain(|block| !answered.contains(block));
+        }
         self.ingesters.offered_blocks.retain(|block| !answered.contains(&block.id));
         self.gateways.take_if(|gateways| gateways.blocks.is_empty());
         Ok(())

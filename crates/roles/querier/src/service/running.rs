@@ -70,7 +70,7 @@ impl QuerierRequest for RunningRequest {
 
     async fn load_hourly_sums(&self, start_ms: i64) -> Result<Vec<Arc<dyn HourlySumsBlock>>, StatusError> {
         let load = |tenant| self.querier.catalog_with_current_sums(&self.state, tenant, start_ms);
-        let catalogs = futures::future::try_join_all(Vec::from_iter(self.state.tenants.iter().map(load))).await?;
+        let catalogs = futures::future::try_join_all(self.state.tenants.iter().map(load).collect::<Vec<_>>()).await?;
         Ok(sums::list_hourly_blocks(catalogs.into_iter().flatten()))
     }
 
@@ -97,7 +97,7 @@ impl RunningRequest {
     async fn wait_and_run(&self, concurrency_max: usize, work: RequestWork<'_>) -> Result<(), StatusError> {
         let shared = &*self.querier.shared;
         let RequestState { tenants, meter, .. } = &self.state;
-        let queue_key = Vec::from_iter(tenants.iter().map(TenantId::as_str)).join("|");
+        let queue_key = tenants.iter().map(TenantId::as_str).collect::<Vec<_>>().join("|");
         let refuse = |QueueFull { waiting, waiting_max }| {
             StatusError::from_error_with_code(&QuerierError::TooManyQueries { waiting, waiting_max })
         };

@@ -437,7 +437,7 @@ async fn add_answer(world: &World, query: &Query, blocks: &[u64], sums: &mut BTr
 
 #[tokio::test]
 async fn many_days_of_a_service_are_summed_once_and_answer_as_each_day_does() {
-    let days = Vec::from_iter(1..=DAYS);
+    let days: Vec<_> = (1..=DAYS).collect();
     // Also cover a cache that has no room for a service sum, and a value that makes the sum overflow.
     for (cache_bytes, value) in [(64 << 20, 5), (1 << 10, 5), (64 << 20, i64::MAX / 6)] {
         let world = World::new(StoreGatewayConfig { cache_bytes_max: ByteSize(cache_bytes), ..Default::default() });
@@ -465,7 +465,7 @@ async fn many_days_of_a_service_are_summed_once_and_answer_as_each_day_does() {
 #[tokio::test]
 async fn a_sum_that_lacks_a_damaged_block_is_not_kept() {
     let world = World::new(StoreGatewayConfig::default());
-    let days = Vec::from_iter(1..=DAYS);
+    let days: Vec<_> = (1..=DAYS).collect();
     let blocks = store_daily_builds(&world, 5).await;
     let [tree, ..] = readings("granularity=line");
     // Run a label query first, which opens the blocks without reading samples.

@@ -69,11 +69,11 @@ fn partition(service: usize, hour: usize, stacks: usize) -> InMemoryPartition {
         format!("main;lib.f{};s{service}.f{};s{service}.g{stack};lib.a;lib.b 1\n", stack % 3, stack % 17)
     };
     let frame =
-        ProfileFrameBuilder::cpu(&service_name).folded_stacks(&String::from_iter((0..stacks).map(line))).build();
+        ProfileFrameBuilder::cpu(&service_name).folded_stacks(&(0..stacks).map(line).collect::<String>()).build();
     let mut table = SymbolTable::new();
     let mut ids = Vec::new();
     table.intern_profile_symbols(&frame, &mut ids);
-    let mut ids = Vec::from_iter(frame.sample_stacks.iter().map(|stack| ids[*stack as usize]));
+    let mut ids: Vec<_> = frame.sample_stacks.iter().map(|stack| ids[*stack as usize]).collect();
     ids.sort_unstable();
     let series = |pod: usize| {
         let mut rows = ProfilesOfOneSeries { labels: labels(service, pod), ..ProfilesOfOneSeries::default() };
@@ -112,7 +112,7 @@ impl World {
         let bucket =
             Bucket::from_store(Arc::new(InMemory::new()), RetryPolicy::single_attempt(), BucketDependencies::default());
         let tenant = TenantId::anonymous();
-        let mut services = Vec::from_iter(0..fleet.services);
+        let mut services: Vec<_> = (0..fleet.services).collect();
         services.sort_by_key(ToString::to_string);
         let mut blocks = Vec::new();
         for hour in 0..fleet.blocks {
@@ -398,8 +398,8 @@ async fn no_query_gets_the_sums_of_another() {
             let table =
                 Query::new(selection.clone(), kind::Table { is_by_service: false, functions: FunctionSelector::All })
                     .with_filter(filter.clone());
-            let names =
-                Vec::from_iter(["lib.a", "s1.f1"].map(str::to_owned).into_iter().take(random.random_range(0..3)));
+            let names: Vec<_> =
+                ["lib.a", "s1.f1"].map(str::to_owned).into_iter().take(random.random_range(0..3)).collect();
             let totals = by_service(selection, filter, FunctionSelector::Names(names.into_iter().collect()));
             for query in [table, Query::from(totals.with_one_step_covering_range())] {
                 let expected = format!("{:?}", world.query_without_cache(&query).await);

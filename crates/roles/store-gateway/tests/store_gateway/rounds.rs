@@ -100,7 +100,9 @@ fn block(number: u64, shape: Shape, has_rollups: bool) -> FinishedBlock {
     if has_rollups {
         writer = writer.with_rollups().unwrap();
     }
-    (0..shape.services).for_each(|service| writer.write_partition(partition(service, shape)).unwrap());
+    for service in 0..shape.services {
+        writer.write_partition(partition(service, shape)).unwrap();
+    }
     let log_ranges = Vec::new();
     let sources = Vec::new();
     writer.finish(BlockProvenance { ulid, tenant: TenantId::anonymous(), level: 1, log_ranges, sources }).unwrap()

@@ -88,6 +88,6 @@ fn list_lost<'a>(earlier: &'a [IndexEntry], now: &[IndexEntry]) -> Vec<&'a Index
         "usage" => Some(object.key.rsplit_once('/')?.0.to_owned()),
         _ => None,
     };
-    let stored = BTreeSet::from_iter(now.iter().filter_map(lasting_name));
+    let stored: BTreeSet<_> = now.iter().filter_map(lasting_name).collect();
     earlier.iter().filter(|object| lasting_name(object).is_some_and(|name| !stored.contains(&name))).collect()
 }

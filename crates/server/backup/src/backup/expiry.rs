@@ -33,7 +33,7 @@ pub(super) fn plan(manifests: &[Manifest], ages_ms: &[u64], keeps_ms: &BTreeMap<
     let mut expired = vec![BTreeSet::new(); manifests.len()];
     let mut is_needed = vec![false; manifests.len()];
     let mut shortened = BTreeSet::new();
-    for owner in BTreeSet::from_iter(manifests.iter().flat_map(Manifest::list_owners)) {
+    for owner in manifests.iter().flat_map(Manifest::list_owners).collect::<BTreeSet<_>>() {
         let mut first = 0;
         while first < manifests.len() {
             let Some(part) = manifests[first].part(owner) else {
@@ -54,13 +54,17 @@ pub(super) fn plan(manifests: &[Manifest], ages_ms: &[u64], keeps_ms: &BTreeMap<
                 // This copy of the tenant has not expired, so keep the first snapshot that contains it. Also keep the snapshot that
                 // replaced the copy, because later runs need its age to decide when the copy expires.
                 is_needed[first] = true;
-                is_needed.get_mut(successor).into_iter().for_each(|is_needed| *is_needed = true);
+                if let Some(is_needed) = is_needed.get_mut(successor) {
+                    *is_needed = true;
+                }
             }
             first = successor;
         }
     }
     // The newest snapshot always stays.
-    is_needed.last_mut().into_iter().for_each(|is_needed| *is_needed = true);
+    if let Some(is_needed) = is_needed.last_mut() {
+        *is_needed = true;
+    }
     let decide =
         |(owners, is_needed)| if is_needed { SnapshotDecision::Kept(owners) } else { SnapshotDecision::Removed };
     Expiry { fates: expired.into_iter().zip(is_needed).map(decide).collect(), shortened }
@@ -86,7 +90,7 @@ mod tests {
             let tenants = letters.chars().map(part_of).collect();
             manifests.push(Manifest { tenants, ..Manifest::default() });
         }
-        let ages = Vec::from_iter((0..manifests.len() as u64).rev());
+        let ages: Vec<_> = (0..manifests.len() as u64).rev().collect();
         let keeps = keeps.iter().map(|(owner, keep)| ((*owner).to_owned(), *keep)).collect();
         let describe = |(letters, fate): (&str, &SnapshotDecision)| match fate {
             SnapshotDecision::Removed => "-".to_owned(),
@@ -95,7 +99,7 @@ mod tests {
             }
         };
         let fates = plan(&manifests, &ages, &keeps).fates;
-        assert_eq!(Vec::from_iter(nights.split(' ').zip(&fates).map(describe)).join(" "), expected);
+        assert_eq!(nights.split(' ').zip(&fates).map(describe).collect::<Vec<_>>().join(" "), expected);
     }
 
     #[test]

@@ -38,7 +38,7 @@ impl Run<'_> {
             let settings = &self.earlier.tenants[tenant.as_str()].settings;
             !self.directory.was_tenant_erased_since(tenant, settings) && !self.was_restored(tenant)
         };
-        let expected = Vec::from_iter(self.earlier.tenant_ids().filter(is_expected));
+        let expected: Vec<_> = self.earlier.tenant_ids().filter(is_expected).collect();
         let lacks_all = !expected.is_empty() && !expected.iter().any(|tenant| stored.contains(tenant));
 
         let why = if !backed_up.is_ancestor_of(&self.directory, &storage.bucket).await? {
@@ -66,7 +66,7 @@ impl Run<'_> {
         stored: &BTreeSet<TenantId>,
         manifest: &Manifest,
     ) -> anyhow::Result<()> {
-        let shared = Vec::from_iter(self.earlier.tenant_ids().filter(|tenant| stored.contains(tenant)));
+        let shared: Vec<_> = self.earlier.tenant_ids().filter(|tenant| stored.contains(tenant)).collect();
         let has_failed = |tenant: &TenantId| manifest.failures.contains_key(tenant.as_str());
         ensure!(
             self.has_same_source() || shared.is_empty() || !shared.iter().all(has_failed),

@@ -89,7 +89,7 @@ impl BackupRequest<'_> {
         outcomes: &mut BackupReport,
     ) -> anyhow::Result<()> {
         let History { manifests, damaged, .. } = history;
-        let times = Vec::from_iter(manifests.iter().map(|manifest| manifest.at_ms));
+        let times: Vec<_> = manifests.iter().map(|manifest| manifest.at_ms).collect();
         let ages = measure_ages(&times);
         let keeps_ms = self.list_keeps(&manifests);
         if ages.is_clock_suspect && keeps_ms.values().any(|keep_ms| *keep_ms > 0) {
@@ -103,7 +103,7 @@ impl BackupRequest<'_> {
         // Remove manifests before objects, so that an interruption never leaves a snapshot whose objects are missing.
         let kept = self.apply_fates(manifests, expiry.fates).await?;
 
-        let mut owners = BTreeSet::from_iter(keeps_ms.into_keys());
+        let mut owners: BTreeSet<_> = keeps_ms.into_keys().collect();
         owners.extend(self.list_stored_owners().await?);
         // Leave the objects of a failed tenant alone, so that the next run need not copy the same blocks again.
         let has_failed = |owner: &String| kept.last().is_some_and(|newest| newest.failures.contains_key(owner));
@@ -165,7 +165,9 @@ impl BackupRequest<'_> {
                 }
                 SnapshotDecision::Kept(expired) => {
                     if !expired.is_empty() {
-                        expired.iter().for_each(|owner| manifest.expire_part(owner));
+                        for owner in &expired {
+                            manifest.expire_part(owner);
+                        }
                         manifest.write(bucket).await?;
                     }
                     kept.push(manifest);
@@ -205,8 +207,8 @@ impl BackupRequest<'_> {
         };
         // Objects such as settings and rules keep their original keys only while they belong to the newest snapshot. Those that only older
         // snapshots need move to keys derived from their checksums.
-        let current =
-            HashSet::<&String>::from_iter(named.newest.iter().flat_map(Index::documents).map(|document| &document.key));
+        let current: HashSet<&String> =
+            named.newest.iter().flat_map(Index::documents).map(|document| &document.key).collect();
         outdated.retain(|entry| !current.contains(&entry.key));
         for entry in outdated.iter().filter(|entry| named.keys.contains(&entry.key)) {
             self.keep_if_named(owner, entry, &named).await?;
@@ -218,7 +220,7 @@ impl BackupRequest<'_> {
 
         let mut unnamed = backup.bucket.list(&format!("{BY_CHECKSUM}{owner}/")).await?;
         unnamed.retain(|entry| entry.key.rsplit('/').next().is_none_or(|sha256| !named.checksums.contains(sha256)));
-        let keys = Vec::from_iter(outdated.into_iter().chain(unnamed).map(|entry| entry.key));
+        let keys: Vec<_> = outdated.into_iter().chain(unnamed).map(|entry| entry.key).collect();
         if !keys.is_empty() {
             leases.check().await?;
         }
@@ -280,7 +282,7 @@ impl BackupRequest<'_> {
             None => CatalogState::default().into_backup_copy(),
         };
         let older = named.blocks.iter().filter(|block| !state.blocks.contains_key(block));
-        state.removed = BTreeMap::from_iter(older.map(|block| (*block, 0)));
+        state.removed = older.map(|block| (*block, 0)).collect::<BTreeMap<_, _>>();
         if backup.catalog.read_backup_copy(tenant).await?.as_ref() != Some(&state) {
             backup.catalog.write_backup_copy(tenant, &state).await?;
         }

@@ -189,7 +189,7 @@ impl Run<'_> {
         stored: &mut BlockEntries,
     ) -> anyhow::Result<()> {
         let BackupRequest { backup, report, .. } = self.request;
-        let mut wanted = Vec::from_iter(state.blocks.keys().copied().filter(|block| !stored.contains_key(block)));
+        let mut wanted: Vec<_> = state.blocks.keys().copied().filter(|block| !stored.contains_key(block)).collect();
         if wanted.is_empty() {
             return Ok(());
         }

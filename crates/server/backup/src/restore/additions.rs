@@ -201,7 +201,7 @@ impl Transfer<'_> {
         let mut parts = Vec::new();
         for DividedPushes { host, profiles } in reconciler.find_hosts(block, Some(&missing)).await? {
             for (series, ids) in &profiles {
-                let ids = HashSet::<_>::from_iter(ids);
+                let ids: HashSet<_> = ids.iter().collect();
                 missing.entry(series.clone()).or_default().retain(|id| !ids.contains(id));
             }
             parts.extend(self.keep_only(block, profiles).await?.map(|block| MissingRows { block, host: Some(host) }));

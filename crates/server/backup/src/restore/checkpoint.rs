@@ -132,11 +132,11 @@ impl Transfer<'_> {
     async fn write_documents(&self, catalog: &CatalogState) -> anyhow::Result<Vec<String>> {
         let deletes = &self.plan.deletes;
         let is_undone = |id: Ulid| deletes.iter().any(|delete| delete.id == id && !delete.is_applied());
-        let mut documents = Vec::from_iter(&self.plan.snapshot.documents);
+        let mut documents: Vec<_> = self.plan.snapshot.documents.iter().collect();
         documents.retain(|document| parse_delete_key(&document.key).is_none_or(|(id, _)| !is_undone(id)));
         self.copy_documents(&documents).await?;
 
-        let mut keys = Vec::from_iter(documents.iter().map(|document| document.key.clone()));
+        let mut keys: Vec<_> = documents.iter().map(|document| document.key.clone()).collect();
         for delete in deletes.iter().filter(|delete| delete.is_applied() && delete.fence.is_none()) {
             let fence =
                 LogPositionsAtDeleteStart::new(delete.request.at_ms, catalog.version, catalog.last_flushed_segments());
@@ -157,6 +157,6 @@ impl Transfer<'_> {
             files.filter(|entry| parse_block_key(&entry.key).is_some_and(|block| !catalog.blocks.contains_key(&block))),
         );
         count(&report.progress.removed, left.len() as u64);
-        Ok(storage.bucket.delete_all(&Vec::from_iter(left.into_iter().map(|entry| entry.key))).await?)
+        Ok(storage.bucket.delete_all(&left.into_iter().map(|entry| entry.key).collect::<Vec<_>>()).await?)
     }
 }

@@ -37,7 +37,7 @@ pub(super) struct SnapshotCriteria<'a> {
 pub(super) fn choose(candidates: &[Candidate<'_>], criteria: SnapshotCriteria<'_>) -> anyhow::Result<Vec<usize>> {
     let oldest = candidates.first().context("no snapshot of this tenant can be read from the backup")?;
     if let Some(at_ms) = criteria.at_ms {
-        let dates = Vec::from_iter(candidates.iter().map(|candidate| candidate.date));
+        let dates: Vec<_> = candidates.iter().map(|candidate| candidate.date).collect();
         let position = select(&dates, at_ms).with_context(|| describe_too_early(at_ms, oldest.date.at_ms))?;
         return Ok(vec![position]);
     }
@@ -95,7 +95,7 @@ fn add_snapshots_before_undone_deletes(
     chosen: &mut BTreeSet<usize>,
 ) {
     let undone = candidates.iter().flat_map(|candidate| &candidate.deletes.undone).chain(&criteria.stored.undone);
-    for delete in BTreeSet::from_iter(undone) {
+    for delete in undone.into_iter().collect::<BTreeSet<_>>() {
         let lacks_its_profiles = |position: &usize| {
             let known = &candidates[*position].deletes;
             known.requested.contains(delete) && !known.undone.contains(delete)

@@ -295,7 +295,7 @@ mod tests {
     #[track_caller]
     fn check(block: &str, neighbours: &str, stored: &str, missing: &str, counts: [u64; 3]) {
         let comparison = compare(block, neighbours, stored, i64::MIN);
-        let letters = String::from_iter(comparison.missing.values().flatten().map(|id| char::from(id.0[0])));
+        let letters: String = comparison.missing.values().flatten().map(|id| char::from(id.0[0])).collect();
         let Tally { expected, found, uncertain, .. } = comparison.tally;
         assert_eq!((letters.as_str(), [expected, found, uncertain]), (missing, counts));
         assert_eq!(comparison.are_all_missing, missing.len() == block.split(' ').count());

@@ -244,7 +244,7 @@ impl Transfer<'_> {
             stored.write_description(self.run.request.report).await?;
             self.verified_blocks.borrow_mut().insert(id);
         }
-        let added = Vec::from_iter(stored.map(|stored| Arc::new(stored.meta)));
+        let added: Vec<_> = stored.map(|stored| Arc::new(stored.meta)).into_iter().collect();
         match storage.catalog.replace_blocks(tenant, &[damaged.ulid], added, RemovalReason::Merged).await? {
             CatalogCommitOutcome::Committed(_) | CatalogCommitOutcome::AlreadyDone(_) => Ok(()),
             CatalogCommitOutcome::Invalid { .. } | CatalogCommitOutcome::Rebuild { .. } => {
@@ -325,7 +325,7 @@ async fn identify_unlisted(
         services.retain(|service| salvage.damaged.shard.contains(Shard::for_service(service)));
         let window = Window { services: &services, period: period_of(&salvage.damaged) };
         for (series, rows) in read_rows(source, window, &|series| missing.contains_key(series)).await? {
-            let ids = BTreeSet::from_iter(&missing[&series]);
+            let ids: BTreeSet<_> = missing[&series].iter().collect();
             for row in rows.iter().filter(|row| ids.contains(&row.id)) {
                 salvage.identify(&series, row);
             }
@@ -341,7 +341,7 @@ fn describe_groups(groups: &[ProfileGroup]) -> String {
         let last = format_timestamp(period.last_ns / 1_000_000);
         format!("{count}{service} from {first} to {last}")
     };
-    let mut parts = Vec::from_iter(groups.iter().take(SERVICES_NAMED_MAX).map(describe));
+    let mut parts: Vec<_> = groups.iter().take(SERVICES_NAMED_MAX).map(describe).collect();
     if groups.len() > SERVICES_NAMED_MAX {
         parts.push(format!("and those of {} more services", groups.len() - SERVICES_NAMED_MAX));
     }

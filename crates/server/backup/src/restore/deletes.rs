@@ -128,9 +128,11 @@ impl Run<'_> {
         for StoredDeletes { tenant, ignored } in stored {
             later.push(DeleteSource::list(storage, tenant).await?.without(ignored));
         }
-        let sources = Vec::from_iter([&own].into_iter().chain(&later));
+        let sources: Vec<_> = [&own].into_iter().chain(&later).collect();
         let mut known = KnownDeletes::default();
-        sources.iter().for_each(|source| known.add(&source.folders));
+        for source in &sources {
+            known.add(&source.folders);
+        }
 
         let mut deletes = Vec::new();
         for id in known.requested.into_iter().filter(|id| !own.has(*id, DELETION_APPLIED_FILE_NAME)) {
@@ -197,7 +199,7 @@ impl Run<'_> {
         };
         let mut sources = Vec::new();
         let mut is_newest_damaged = self.history.is_newest_damaged();
-        let newer = Vec::from_iter(versions.iter().filter(is_newer));
+        let newer: Vec<_> = versions.iter().filter(is_newer).collect();
         for (position, other) in newer.iter().enumerate() {
             let (catalog, documents) = match self.history.read_tenant(tenant, other.part).await {
                 // Skip this damaged snapshot. Delete requests are kept for ever, so any later snapshot contains its delete requests too.
@@ -246,7 +248,7 @@ pub(super) fn delete_key(tenant: &TenantId, delete: Ulid, name: &str) -> String 
 /// Splits a key of the form `tenants/TENANT/deletes/ID/NAME` into the id of the delete request and the file name. Returns `None` for any
 /// other key.
 pub(super) fn parse_delete_key(key: &str) -> Option<(Ulid, &str)> {
-    let ["tenants", _, "deletes", id, name] = Vec::from_iter(key.split('/'))[..] else { return None };
+    let ["tenants", _, "deletes", id, name] = key.split('/').collect::<Vec<_>>()[..] else { return None };
     Some((id.parse().ok()?, name))
 }
 

@@ -68,7 +68,9 @@ impl Run<'_> {
             undone_tokens: &undo.tokens,
         };
         let RollbackOutcome { tenants_and_tokens: records, notes } = roll_back.compute_outcome()?;
-        notes.into_iter().for_each(|note| report.note(note));
+        for note in notes {
+            report.note(note);
+        }
         let documents = self.choose_documents(then.documents, now.documents).await?;
         Ok(WantedDirectory { records, documents, is_damaged })
     }
@@ -78,7 +80,7 @@ impl Run<'_> {
         let Some(newest_part) = &newest.directory else { return Ok(Some(DirectorySnapshot::default())) };
         let versions = self.history.list_versions(DIRECTORY).into_iter().rev();
         let versions = versions.filter(|version| version.manifest.installation == newest.installation);
-        let mut parts = Vec::from_iter(versions.map(|version| version.part));
+        let mut parts: Vec<_> = versions.map(|version| version.part).collect();
         // As a fallback, read the tenants and tokens of the last backup run from the paths that servers use, without the snapshot's index.
         // They can still be verified, because each stored change contains its own checksum.
         let layout = Part::default();
@@ -120,7 +122,7 @@ impl Run<'_> {
         now: Vec<IndexEntry>,
     ) -> anyhow::Result<Vec<IndexEntry>> {
         let objects = self.request.backup.objects_of(DIRECTORY);
-        let known = BTreeSet::from_iter(then.iter().map(|document| &document.key));
+        let known: BTreeSet<_> = then.iter().map(|document| &document.key).collect();
         let later = now.iter().filter(|document| is_change(document) && !known.contains(&document.key));
         let verified = stream::iter(later).map(|change| Box::pin(objects.verify(change)));
         match verified.buffer_unordered(DOCUMENTS_AT_ONCE).try_collect::<()>().await {

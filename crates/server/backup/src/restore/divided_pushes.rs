@@ -94,7 +94,7 @@ impl Reconciler<'_> {
             }
             let host_by_push = index_pushes(&stored);
             for (series, rows) in &own {
-                let ids = chosen.map(|chosen| HashSet::<_>::from_iter(&chosen[series]));
+                let ids = chosen.map(|chosen| chosen[series].iter().collect::<HashSet<_>>());
                 for row in rows.iter().filter(|row| ids.as_ref().is_none_or(|ids| ids.contains(&row.id))) {
                     // The same series in two blocks is a retried push, which a later merge removes.
                     let host = host_by_push.get(&to_push(series, row)).filter(|(_, other)| *other != series);
@@ -193,7 +193,7 @@ impl Transfer<'_> {
         let bytes = restored.iter().chain([host]).map(|meta| estimate_disk_bytes(meta)).sum();
         self.run.make_room_for_replacement(bytes).await?;
         self.check_life().await?;
-        let sources = Vec::from_iter([host].into_iter().chain(restored).map(|meta| meta.ulid));
+        let sources: Vec<_> = [host].into_iter().chain(restored).map(|meta| meta.ulid).collect();
         let state = storage.catalog.load(tenant).await?;
         let rewrite = BlockRewrite {
             bucket: &storage.bucket,
@@ -204,7 +204,7 @@ impl Transfer<'_> {
             is_format_2: state.supports_sharded_blocks(),
             rows_bytes_max: ROWS_BYTES_MAX,
         };
-        let merged = Vec::from_iter(rewrite.merge_with(&sources[1..]).await?);
+        let merged: Vec<_> = rewrite.merge_with(&sources[1..]).await?.into_iter().collect();
         storage.catalog.replace_blocks(tenant, &sources, merged, RemovalReason::Merged).await?;
         Ok(())
     }

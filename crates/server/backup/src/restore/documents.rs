@@ -65,7 +65,7 @@ impl Transfer<'_> {
         let RestoreRequest { storage, report, .. } = self.run.request;
         let target = &self.target.tenant;
         let listed = [storage.list_documents(target).await?, storage.list_deletes(target).await?].concat();
-        let present = BTreeSet::from_iter(listed.into_iter().map(|entry| entry.key));
+        let present: BTreeSet<_> = listed.into_iter().map(|entry| entry.key).collect();
         let own_folders = self.list_own_folders(&present);
 
         let mut documents = Vec::new();
@@ -114,11 +114,10 @@ impl Transfer<'_> {
     /// snapshot lacks. The objects are numbered versions, so adding the snapshot's versions would mix two different histories.
     fn list_own_folders<'k>(&self, present: &'k BTreeSet<String>) -> BTreeSet<&'k str> {
         let target = &self.target.tenant;
-        let wanted = BTreeSet::from_iter(
-            self.plan.snapshot.documents.iter().map(|document| key_for_tenant(&document.key, target)),
-        );
+        let wanted: BTreeSet<_> =
+            self.plan.snapshot.documents.iter().map(|document| key_for_tenant(&document.key, target)).collect();
         let folders_of = |keys: &mut dyn Iterator<Item = &String>| {
-            BTreeSet::from_iter(keys.filter_map(|key| folder_of(key)).map(str::to_owned))
+            keys.filter_map(|key| folder_of(key)).map(str::to_owned).collect::<BTreeSet<_>>()
         };
         let in_snapshot = folders_of(&mut wanted.iter());
         let with_own_objects = folders_of(&mut present.difference(&wanted));

@@ -101,7 +101,7 @@ impl Run<'_> {
             Some(at_ms) => {
                 let date_of =
                     |manifest: &Manifest| SnapshotTime { at_ms: manifest.at_ms, is_misdated: manifest.is_misdated };
-                let dates = Vec::from_iter(manifests.iter().map(date_of));
+                let dates: Vec<_> = manifests.iter().map(date_of).collect();
                 &manifests[select(&dates, at_ms).with_context(|| describe_too_early(at_ms, manifests[0].at_ms))?]
             }
             None => {
@@ -109,7 +109,7 @@ impl Run<'_> {
                 let is_early_enough = |manifest: &&Manifest| {
                     undo.deletes.iter().all(|id| !manifest.is_misdated && manifest.at_ms < id.timestamp_ms() as i64)
                 };
-                let early = Vec::from_iter(manifests.iter().filter(is_early_enough));
+                let early: Vec<_> = manifests.iter().filter(is_early_enough).collect();
                 let with_tenants = early.iter().rfind(|manifest| find_missing(manifest).is_none());
                 *with_tenants
                     .or(early.last())

@@ -69,7 +69,7 @@ impl Life<'_> {
     }
 
     fn find_legacy_lineage(self, other: Life<'_>) -> Lineage {
-        let logs = Vec::from_iter(other.catalog.covered.keys().filter(|log| log.starts_with(LEGACY_LOG_PREFIX)));
+        let logs: Vec<_> = other.catalog.covered.keys().filter(|log| log.starts_with(LEGACY_LOG_PREFIX)).collect();
         if !logs.is_empty() && logs.contains(&&name_legacy_log(self.catalog)) {
             return Lineage::RestoredFrom { earlier_deletes: BTreeSet::new() };
         }
@@ -161,8 +161,7 @@ pub(super) mod tests {
     pub(in crate::restore) fn settings(life: u64, state: &str, origins: &[(&str, bool)]) -> TenantSettings {
         let origins =
             origins.iter().map(|(life, is_complete)| ((*life).to_owned(), json!({"is_complete": is_complete})));
-        let record =
-            json!({"life": life, "state": state, "title": "", "limits": {}, "origins": Map::from_iter(origins)});
+        let record = json!({"life": life, "state": state, "title": "", "limits": {}, "origins": origins.into_iter().collect::<Map<_, _>>()});
         serde_json::from_value(record).unwrap()
     }
 

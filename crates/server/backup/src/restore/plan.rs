@@ -149,7 +149,7 @@ impl Run<'_> {
 
         // If the delete requests given to `--undo` were made in the target tenant itself, restore only the profiles that they removed, not
         // the whole snapshot.
-        let named = Vec::from_iter(deletes.iter().filter(|delete| delete.is_named));
+        let named: Vec<_> = deletes.iter().filter(|delete| delete.is_named).collect();
         let undoes_own_deletes = !named.is_empty() && named.iter().all(|delete| target.deletes.contains(&delete.id));
         let is_established = relation != Relation::Empty && !target.settings.has_unfinished_restore();
         let is_undo = mode == RestoreMode::Named && method == Method::Additions && is_established && undoes_own_deletes;

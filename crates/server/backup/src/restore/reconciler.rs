@@ -217,7 +217,7 @@ impl<'a> Reconciler<'a> {
         let hours = to_whole_hours(exact);
         let is_near = |other: &&LocatedBlock| is_near(&block.meta, &other.meta);
         let stored_blocks = self.list_stored_blocks(own_flushes).await?;
-        let stored_blocks = Vec::from_iter(stored_blocks.iter().filter(is_near));
+        let stored_blocks: Vec<_> = stored_blocks.iter().filter(is_near).collect();
         // Single profiles are matched by their series and id. If the snapshot or the target tenant has hourly sums, all rows of the same
         // hours must be compared.
         let has_sums = block.meta.is_hourly || stored_blocks.iter().any(|stored| stored.meta.is_hourly);
@@ -303,7 +303,7 @@ impl<'a> Reconciler<'a> {
                     (false, _) => Purpose::Wanted,
                 }
             };
-            let rows = Vec::from_iter(rows.iter().map(|row| to_row(&series, row, judge(row))));
+            let rows: Vec<_> = rows.iter().map(|row| to_row(&series, row, judge(row))).collect();
             into.entry(series).or_default().extend(rows);
         }
         Ok(())
@@ -318,7 +318,7 @@ pub(super) async fn read_rows(
     let mut reader = BlockReader::open(block.place.bucket.clone(), &block.tenant, block.meta.ulid).await?;
     let partitions =
         reader.meta().partitions.iter().filter(|partition| window.services.contains(&partition.service_name));
-    let parts = Vec::from_iter(partitions.map(|partition| partition.part));
+    let parts: Vec<_> = partitions.map(|partition| partition.part).collect();
     let needs = PartitionDataToRead { profiles: true, ..PartitionDataToRead::default() };
     let from = TimestampNs(window.period.first_ns);
     let to = TimestampNs(window.period.last_ns);
@@ -329,8 +329,8 @@ pub(super) async fn read_rows(
         for &part in run {
             let entries = reader.read_partition_series(part).await?;
             let numbered = (0..).zip(entries.iter());
-            let series =
-                Vec::from_iter(numbered.filter(|(_, entry)| is_needed(&entry.labels)).map(|(number, _)| number));
+            let series: Vec<_> =
+                numbered.filter(|(_, entry)| is_needed(&entry.labels)).map(|(number, _)| number).collect();
             let mut collect = |number: u32, rows: &[ProfileRow]| {
                 found.push((entries[number as usize].labels.clone(), rows.to_vec()));
             };

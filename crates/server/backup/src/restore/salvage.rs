@@ -123,7 +123,7 @@ impl Salvage {
 
     async fn list_partition(&mut self, reader: &BlockReader, part: u16) -> Result<(), ReadError> {
         let entries = reader.read_partition_series(part).await?;
-        let series = Vec::from_iter(0..entries.len() as u32);
+        let series: Vec<_> = (0..entries.len() as u32).collect();
         let wanted = &mut self.wanted;
         let mut add = |number: u32, rows: &[ProfileRow]| wanted.extend(&entries[number as usize].labels, rows);
         reader.read_profile_rows(part, &series, TimestampNs(i64::MIN), TimestampNs(i64::MAX), &mut add).await
@@ -199,7 +199,7 @@ impl Salvage {
         if others.is_empty() {
             return Ok(Some(first.clone()));
         }
-        let others = Vec::from_iter(others.iter().map(|piece| piece.meta.ulid));
+        let others: Vec<_> = others.iter().map(|piece| piece.meta.ulid).collect();
         let merged = self.prepare_rewrite(&first.meta).merge_with(&others).await?;
         Ok(merged.map(|meta| LocatedBlock::new(&self.folder, &self.tenant, &meta)))
     }

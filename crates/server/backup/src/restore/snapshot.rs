@@ -70,7 +70,7 @@ impl Run<'_> {
             }
             read => read?,
         };
-        let mut blocks = Vec::from_iter(catalog.blocks.values().map(|meta| LocatedBlock::new(backup, tenant, meta)));
+        let mut blocks: Vec<_> = catalog.blocks.values().map(|meta| LocatedBlock::new(backup, tenant, meta)).collect();
         blocks.extend(self.build_logged_blocks(&self.backup_logs, tenant, &mut catalog).await?);
         let settings = version.part.settings.clone();
         Ok(TenantSnapshot { tenant: tenant.clone(), at_ms, settings, catalog, blocks, documents })

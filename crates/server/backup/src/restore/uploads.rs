@@ -72,10 +72,10 @@ impl Transfer<'_> {
     /// Lists the snapshot's finished uploads.
     fn list_uploads(&self) -> Vec<Upload<'_>> {
         let documents = self.plan.snapshot.documents.iter().filter(|_| self.plan.scope == Scope::All);
-        let by_key = BTreeMap::from_iter(documents.map(|document| (document.key.as_str(), document)));
+        let by_key: BTreeMap<_, _> = documents.map(|document| (document.key.as_str(), document)).collect();
         let to_upload = |document| {
             let document: &IndexEntry = document;
-            match Vec::from_iter(document.key.split('/'))[..] {
+            match document.key.split('/').collect::<Vec<_>>()[..] {
                 ["tenants", _, "adhoc", _] => Some(vec![document]),
                 ["tenants", _, "debuginfo", _, SYMBOLS_MARKER] => {
                     let symbols = format!("{}{SYMBOLS}", document.key.strip_suffix(SYMBOLS_MARKER)?);

@@ -24,7 +24,7 @@ impl Job {
             Some(outcomes) if !outcomes.has_shared_fault => BackupOutcome::Succeeded,
             _ => BackupOutcome::Failed,
         };
-        let mut by_tenant = BTreeMap::from_iter(self.tenants.iter().map(|tenant| (tenant.clone(), common)));
+        let mut by_tenant: BTreeMap<_, _> = self.tenants.iter().map(|tenant| (tenant.clone(), common)).collect();
         if self.tenants.is_empty() {
             by_tenant.insert(ALL_TENANTS_WILDCARD.to_owned(), common);
         }

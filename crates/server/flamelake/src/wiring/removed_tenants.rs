@@ -19,7 +19,8 @@ pub(super) fn watch(deps: &Deps<'_>, caches: Vec<ForgetTenant>) -> Contribution 
             clock.sleep(CHECK_EVERY).await;
             for (tenant, endings) in lives.tenant_removal_counts_since_startup() {
                 if handled.insert(tenant.clone(), endings) != Some(endings) {
-                    futures::future::join_all(Vec::from_iter(caches.iter().map(|forget| forget(tenant.clone())))).await;
+                    futures::future::join_all(caches.iter().map(|forget| forget(tenant.clone())).collect::<Vec<_>>())
+                        .await;
                 }
             }
         }

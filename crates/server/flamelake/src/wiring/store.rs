@@ -55,8 +55,11 @@ pub(super) async fn open(
             // Use weak references to avoid a cycle: `members` holds the local ingester, and the ingester holds this catalog.
             let asked = Arc::downgrade(&members);
             let told = Arc::downgrade(&members);
-            let announce =
-                move |format| told.upgrade().iter().for_each(|members| members.announce_catalog_format_version(format));
+            let announce = move |format| {
+                for members in &told.upgrade() {
+                    members.announce_catalog_format_version(format);
+                }
+            };
             catalog
                 .with_automatic_format_upgrades(move || asked.upgrade()?.highest_mutually_readable_format(), announce)
         }

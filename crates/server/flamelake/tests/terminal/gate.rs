@@ -143,7 +143,7 @@ fn the_recipes_for_py_spy_do_not_pass_a_build_that_fails_or_does_nothing() {
     let help = read(Command::new(BINARY).args(["gate", "--help"]).output().unwrap()).1;
     let manual = std::fs::read_to_string(cargo_package_dir().join("../../../docs/gate.md")).unwrap();
     for text in [help, manual] {
-        let text = Vec::from_iter(text.split_whitespace()).join(" ");
+        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
         let recipe = text.split("--record '").nth(1).unwrap().split('\'').next().unwrap();
         let command = format!("{PY_SPY}{}", recipe.replace("py-spy", "py_spy"));
         for (new, code, said) in [

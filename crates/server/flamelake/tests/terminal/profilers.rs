@@ -27,11 +27,11 @@ impl Desk {
     }
 
     fn remarks(&self, words: &str) -> String {
-        failure(&self.0, &Vec::from_iter(words.split(' '))).1
+        failure(&self.0, &words.split(' ').collect::<Vec<_>>()).1
     }
 
     fn rows(&self, words: &str) -> Vec<Value> {
-        serde_json::from_str(&self.0.run(&Vec::from_iter(format!("{words} --output json").split(' ')))).unwrap()
+        serde_json::from_str(&self.0.run(&format!("{words} --output json").split(' ').collect::<Vec<_>>())).unwrap()
     }
 
     fn top(&self, words: &str) -> Vec<String> {

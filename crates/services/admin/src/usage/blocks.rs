@@ -90,7 +90,9 @@ impl BlockCounter<'_> {
                 for block in blocks.iter().filter(|block| block.min_time_ns < until && from <= block.max_time_ns) {
                     match read_ids(self.bucket, tenant, block, [from, until - 1].map(TimestampNs)).await {
                         Ok(read) => {
-                            read.into_iter().for_each(|(service, more)| ids.entry(service).or_default().extend(more))
+                            for (service, more) in read {
+                                ids.entry(service).or_default().extend(more);
+                            }
                         }
                         Err(
                             error @ (ReadError::Damaged { .. }
@@ -107,7 +109,9 @@ impl BlockCounter<'_> {
                         }
                     }
                 }
-                ids.into_iter().for_each(|(service, ids)| *counts.entry(service).or_default() += ids.len() as u64);
+                for (service, ids) in ids {
+                    *counts.entry(service).or_default() += ids.len() as u64;
+                }
             }
         }
         // The catalog has no counts per day, so attribute all profiles of a damaged block to its first day.
@@ -175,14 +179,14 @@ pub(super) async fn read_ids(
     let mut ids = BTreeMap::<String, Ids>::new();
     let mut reader = BlockReader::open(bucket.clone(), tenant, block.ulid).await?;
     let parts = reader.meta().partitions.iter().filter(|part| part.min_time_ns <= to.0 && from.0 <= part.max_time_ns);
-    let parts = Vec::from_iter(parts.map(|partition| partition.part));
+    let parts: Vec<_> = parts.map(|partition| partition.part).collect();
     let needs = PartitionDataToRead { profiles: true, ..PartitionDataToRead::default() };
     for run in reader.group_partitions_for_read_ahead(&parts, needs)? {
         let _ahead = reader.read_ahead(run, needs).await?;
         for &part in run {
             let partition = &reader.meta().partitions[usize::from(part)];
             let own = ids.entry(partition.service_name.clone()).or_default();
-            let series = Vec::from_iter(0..partition.series as u32);
+            let series: Vec<_> = (0..partition.series as u32).collect();
             reader
                 .read_profile_rows(part, &series, from, to, &mut |_, rows: &[ProfileRow]| {
                     own.extend(rows.iter().map(|row| row.id))

@@ -33,7 +33,7 @@ impl BlockCounter<'_> {
         let removed = usage.removal.as_ref().map(|removal| removal.list_hiding_blocks(blocks)).unwrap_or_default();
         if !removed.is_empty() {
             let removed_blocks = self.read_descriptions(tenant, &removed).await?;
-            let all = Vec::from_iter(blocks.iter().copied().chain(&removed_blocks));
+            let all: Vec<_> = blocks.iter().copied().chain(&removed_blocks).collect();
             let counts = self.count_profiles(tenant, &all, day).await?;
             usage.may_lack_profiles |= counts.is_estimate || removed_blocks.len() < removed.len();
             usage.set_stored(counts.services);
@@ -63,7 +63,7 @@ impl PendingRemoval {
     /// Creates the record of an upcoming removal for one day. `blocks` are the day's blocks, and `leaving` has the ids of the blocks about
     /// to be removed, from any day. Returns `None` if no block is in both.
     pub(super) fn from_blocks(leaving: &BTreeSet<Ulid>, blocks: &[&BlockMeta]) -> Option<Self> {
-        let live = BTreeSet::from_iter(blocks.iter().map(|block| block.ulid).filter(|block| leaving.contains(block)));
+        let live: BTreeSet<_> = blocks.iter().map(|block| block.ulid).filter(|block| leaving.contains(block)).collect();
         let mut log_ends = BTreeMap::<String, u64>::new();
         for range in blocks.iter().flat_map(|block| &block.log_ranges) {
             let end = log_ends.entry(range.log.clone()).or_default();

@@ -35,18 +35,20 @@ fn day_of(key: &str) -> Option<i64> {
 impl AdminService {
     pub(crate) fn read_own_meters(&self, tenant: Option<&str>) -> Meters {
         let mut days = Meters::new();
-        self.deps.meters.iter().for_each(|meter| meter.add_daily_usage_into(&mut days, tenant));
+        for meter in &self.deps.meters {
+            meter.add_daily_usage_into(&mut days, tenant);
+        }
         days
     }
 
     /// Saves this process's usage counters and the last use of each token, if they have changed. `saved` holds the hash of each object's
     /// last saved content.
     pub(crate) async fn save_meters(&self, saved: &mut BTreeMap<String, u64>) -> Result<(), StatusError> {
-        let mut objects = BTreeMap::from_iter(
-            self.read_own_meters(None)
-                .iter()
-                .map(|(day, own)| (key(*day, &self.run_id), encode_cluster_message_as_json(own))),
-        );
+        let mut objects: BTreeMap<_, _> = self
+            .read_own_meters(None)
+            .iter()
+            .map(|(day, own)| (key(*day, &self.run_id), encode_cluster_message_as_json(own)))
+            .collect();
         let uses = self.deps.directory.access_tracker.lock().list_uses();
         objects.insert(format!("{USES_FOLDER}{}.json", self.run_id), encode_cluster_message_as_json(&uses));
         saved.retain(|key, _| objects.contains_key(key));
@@ -116,7 +118,7 @@ impl AdminService {
     /// Deletes the saved usage counters that are more than `KEPT_DAYS` older than `day`.
     pub(crate) async fn delete_old_meters(&self, day: i64) -> Result<(), StatusError> {
         let keys = self.bucket.list(FOLDER).await.map_err(to_status)?.into_iter().map(|entry| entry.key);
-        let old = Vec::from_iter(keys.filter(|key| day_of(key).is_some_and(|own| own < day - KEPT_DAYS)));
+        let old: Vec<_> = keys.filter(|key| day_of(key).is_some_and(|own| own < day - KEPT_DAYS)).collect();
         self.bucket.delete_all(&old).await.map_err(to_status)
     }
 }

@@ -84,8 +84,8 @@ impl AdminService {
         blocks: &[BlockThatMayLoseProfiles],
         occasion: Occasion<'_>,
     ) -> Result<(), StatusError> {
-        let days =
-            BTreeSet::from_iter(blocks.iter().flat_map(|block| to_day(block.min_time_ns)..=to_day(block.max_time_ns)));
+        let days: BTreeSet<_> =
+            blocks.iter().flat_map(|block| to_day(block.min_time_ns)..=to_day(block.max_time_ns)).collect();
         self.count_months_of_days(tenant, days, occasion).await
     }
 
@@ -96,7 +96,7 @@ impl AdminService {
         let folders = self.bucket.list_folders(FOLDER).await.map_err(to_status)?;
         let months = folders.iter().filter_map(|folder| Month::parse(folder));
         let mut days = BTreeSet::new();
-        for month in Vec::from_iter(months.filter(|month| month.days().any(|day| in_range.contains(&day)))) {
+        for month in months.filter(|month| month.days().any(|day| in_range.contains(&day))).collect::<Vec<_>>() {
             let statement = self.read_statement(month, &life).await?.unwrap_or_default();
             let usage_of = |day: i64| statement.days.get(&to_date(day).to_string());
             days.extend(month.days().filter(|day| usage_of(*day).is_some_and(|usage| usage.removal.is_some())));
@@ -183,11 +183,17 @@ impl AdminService {
             }
             let metered = count.meters.get(&day).and_then(|all| all.0.get(&life_name));
             if let Some(metered) = metered.filter(|_| (statement.metered_before..count.end_day).contains(&day)) {
-                usage.services.values_mut().for_each(|own| drop(std::mem::take(&mut own.metered)));
-                metered.iter().for_each(|(service, work)| usage.service(service).metered.add(work));
+                for own in usage.services.values_mut() {
+                    drop(std::mem::take(&mut own.metered));
+                }
+                for (service, work) in metered {
+                    usage.service(service).metered.add(work);
+                }
             }
             if day == self.today() {
-                usage.services.values_mut().for_each(|own| own.stored_bytes = 0);
+                for own in usage.services.values_mut() {
+                    own.stored_bytes = 0;
+                }
                 for (service, bytes) in counter.divide_bytes(&life.tenant, state).await? {
                     usage.service(&service).stored_bytes += bytes;
                 }

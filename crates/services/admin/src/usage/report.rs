@@ -90,7 +90,7 @@ impl AdminService {
                     .collect()
             }
         };
-        for some in Vec::from_iter(lives).chunks(REQUESTS_AT_ONCE) {
+        for some in lives.into_iter().collect::<Vec<_>>().chunks(REQUESTS_AT_ONCE) {
             for (life, statement) in
                 some.iter().zip(try_join_all(some.iter().map(|life| self.read_statement(month, life))).await?)
             {
@@ -150,8 +150,12 @@ fn to_rows(
         if let Some(metered) =
             meters.get(&day).and_then(|all| all.0.get(&key)).filter(|_| day >= statement.metered_before)
         {
-            usage.services.values_mut().for_each(|own| own.metered = ServiceUsageCounters::default());
-            metered.iter().for_each(|(service, work)| usage.service(service).metered.add(work));
+            for own in usage.services.values_mut() {
+                own.metered = ServiceUsageCounters::default();
+            }
+            for (service, work) in metered {
+                usage.service(service).metered.add(work);
+            }
         }
         for (service, own) in usage.services {
             let known = counted.services.get(&service).map_or(0, |counted| counted.metered.profiles);

@@ -171,10 +171,9 @@ impl<'a> SideReader<'a> {
             let new = || ProcessCost { fingerprint, ..ProcessCost::default() };
             let known = self.processes.entry(fingerprint).or_insert_with(new);
             let times = self.process_times.entry(fingerprint).or_insert((i64::MAX, i64::MIN));
-            process
-                .periods
-                .iter()
-                .for_each(|period| *times = (times.0.min(period.first_ms), times.1.max(period.last_ms)));
+            for period in &process.periods {
+                *times = (times.0.min(period.first_ms), times.1.max(period.last_ms));
+            }
             known.cost += process.periods.iter().map(cost).sum::<f64>();
             known.sum += process.periods.iter().map(|period| period.sum as f64).sum::<f64>();
             known.levels.extend(process.periods.iter().filter_map(level));
@@ -194,7 +193,7 @@ impl<'a> SideReader<'a> {
         let mut side =
             ComparisonSideCosts { reading: self.reading.clone(), processes, ..ComparisonSideCosts::default() };
         let (trees, charge) = self.selection.sum_sets().await?;
-        let trees = Vec::from_iter(trees.into_iter().zip(self.selection.list_weights()));
+        let trees: Vec<_> = trees.into_iter().zip(self.selection.list_weights()).collect();
         // The comparison merges the call paths of these trees into one table, which needs as much memory as the trees themselves. Reserve
         // that amount.
         self.charge = charge;
@@ -285,9 +284,11 @@ impl<'a> SideReader<'a> {
         self.charge.resize_to_bytes(0).await;
         for some in rows.chunks(if self.request.memory.should_minimise_memory_use() { 1 } else { ROWS_AT_ONCE }) {
             let read = try_join_all(some.iter().map(|(selection, _)| selection.sum_sets())).await?;
-            let times = Vec::from_iter(some.iter().map(|(_, process_ms)| *process_ms));
+            let times: Vec<_> = some.iter().map(|(_, process_ms)| *process_ms).collect();
             table = run_blocking(move || {
-                read.iter().zip(times).for_each(|((parts, _), process_ms)| table.add_row(row, parts, process_ms));
+                for ((parts, _), process_ms) in read.iter().zip(times) {
+                    table.add_row(row, parts, process_ms);
+                }
                 table
             })
             .await?;

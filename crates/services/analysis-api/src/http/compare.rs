@@ -60,7 +60,10 @@ pub(super) async fn compare(
     // If the garbage collector has become more expensive, compare the allocations too, to find the code that causes its work.
     if found.value.is_garbage_collection_regression() {
         let [before, after] = [baseline, candidate].map(|ranges| {
-            Vec::from_iter(ranges.into_iter().map(|it| FunctionSeriesInput { profile_type: "alloc".to_owned(), ..it }))
+            ranges
+                .into_iter()
+                .map(|it| FunctionSeriesInput { profile_type: "alloc".to_owned(), ..it })
+                .collect::<Vec<_>>()
         });
         let work = compare_by_owner(
             api,

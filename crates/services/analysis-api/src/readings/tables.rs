@@ -170,7 +170,9 @@ impl<'a> TableReader<'a> {
                 has_sample_sums: input.has(ProfileReportSection::Sums),
                 smoothing_window_steps: steps_per_round,
             };
-            report.functions.iter_mut().for_each(|row| costs.write_time_series_into_row(row, &report.series, options));
+            for row in &mut report.functions {
+                costs.write_time_series_into_row(row, &report.series, options);
+            }
         }
         self.add_services(report, counted).await
     }
@@ -199,8 +201,12 @@ impl<'a> TableReader<'a> {
         }
         let services = self.unweighted.services().await?;
         if services.len() <= 1 {
-            report.functions.iter_mut().for_each(|row| row.services = 1);
-            report.packages.iter_mut().for_each(|row| row.services = 1);
+            for row in &mut report.functions {
+                row.services = 1;
+            }
+            for row in &mut report.packages {
+                row.services = 1;
+            }
             return Ok(());
         }
         let per_query = (PAIRS_PER_QUERY / functions.len()).clamp(SERVICES_PER_QUERY[0], SERVICES_PER_QUERY[1]);

@@ -25,7 +25,8 @@ impl Team {
 
     /// Checks one minute, in which `s0` is busy in the `function` if there is one. Then it posts the `alerts`, and sends the notifications.
     async fn play(&self, function: Option<&str>, alerts: &[PostedAlert]) -> AlertReceipt {
-        let faults = Vec::from_iter(function.map(|name| incident("s0", name, NOW_MS, self.findings.now_ms())));
+        let faults: Vec<_> =
+            function.map(|name| incident("s0", name, NOW_MS, self.findings.now_ms())).into_iter().collect();
         *self.world.finder.troubles.lock() = [(self.world.tenant.clone(), faults)].into();
         self.findings.check_for_incidents().await;
         let receipt = self.findings.take_alerts(&self.world.tenant, alerts.to_vec()).await.unwrap();
@@ -65,7 +66,7 @@ async fn an_alert_is_answered_once_and_followed_up_once() {
         ]
     );
     let finding = team.findings.list_findings(&team.world.tenant, EVERYTHING).await.unwrap().findings.remove(0);
-    let events = Vec::from_iter(finding.events.iter().map(|event| (event.kind, event.detail.as_str())));
+    let events: Vec<_> = finding.events.iter().map(|event| (event.kind, event.detail.as_str())).collect();
     assert_eq!(events, [(FindingEventKind::Opened, ""), (FindingEventKind::Alerted, "Slow <!here>")]);
     assert_eq!(finding.events[1].change, "CPU 1 → 2 cores per pod");
     let explained = team.findings.explain_alert(&team.world.tenant, "alertname=Slow, service=s0,").await.unwrap();

@@ -51,9 +51,12 @@ async fn an_alert_that_gains_harm_is_replaced_by_one_with_that_label() {
     report(&world, &findings, None).await;
     report(&world, &findings, Some(Harm::PileUp)).await;
     let last = alertmanager.list_bodies().pop().unwrap();
-    let mut alerts = Vec::from_iter(
-        last.as_array().unwrap().iter().map(|it| (it["labels"]["harm"].as_str(), it["endsAt"].as_str().unwrap())),
-    );
+    let mut alerts: Vec<_> = last
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|it| (it["labels"]["harm"].as_str(), it["endsAt"].as_str().unwrap()))
+        .collect();
     alerts.sort_unstable();
     assert_eq!(alerts, [(None, "2027-01-15T08:01:00Z"), (Some("pile_up"), "2027-01-15T09:01:00Z")]);
 }
@@ -69,5 +72,5 @@ async fn a_known_regression_does_not_hide_harm() {
     report(&world, &findings, Some(Harm::PileUp)).await;
     assert_eq!(chat.count_lines(), [[1, 0], [1, 0]]);
     let listed = findings.list_findings(&world.tenant, EVERYTHING).await.unwrap().findings;
-    assert_eq!(Vec::from_iter(listed.iter().map(|it| it.harm)), [Some(Harm::PileUp), None]);
+    assert_eq!(listed.iter().map(|it| it.harm).collect::<Vec<_>>(), [Some(Harm::PileUp), None]);
 }

@@ -102,16 +102,16 @@ async fn an_alert_ends_ten_minutes_after_its_incident_or_at_a_dismissal() {
     job.run(5, &[("mail", "send")]).await;
     job.run(1, &[("cart", "loop"), ("mail", "send")]).await;
     job.run(15, &[]).await;
-    let mut ends =
-        Vec::from_iter(job.receiver.list_alerts().iter().map(|alert| alert["endsAt"].as_str().unwrap().to_owned()));
+    let mut ends: Vec<_> =
+        job.receiver.list_alerts().iter().map(|alert| alert["endsAt"].as_str().unwrap().to_owned()).collect();
     ends.sort();
     assert_eq!(ends, ["2027-01-15T08:02:00Z", "2027-01-15T08:18:00Z"]);
 }
 
 #[tokio::test]
 async fn an_incident_in_200_services_sends_few_messages_and_one_alert_each() {
-    let names = Vec::from_iter((0..200).map(|number| format!("s{number:03}")));
-    let faults = Vec::from_iter(names.iter().map(|name| (name.as_str(), "wait")));
+    let names: Vec<_> = (0..200).map(|number| format!("s{number:03}")).collect();
+    let faults: Vec<_> = names.iter().map(|name| (name.as_str(), "wait")).collect();
     for path in ["", ALERTS] {
         let job = Job::start(path, true).await;
         job.run(1, &faults[..150]).await;
@@ -263,7 +263,7 @@ async fn the_silences_of_a_tenant_that_sends_nothing_are_marked_as_one_stall() {
         job.world.finder.is_stalled.store(is_stalled, Ordering::Relaxed);
         job.run_in(&["shop"], 1, &[("cart", ""), ("search", ""), ("pay", "main.spin")]).await;
         let list = job.findings.list_findings(&job.world.tenant, EVERYTHING).await.unwrap();
-        let kinds = Vec::from_iter(list.notes.into_iter().map(|note| note.kind)).concat();
+        let kinds = list.notes.into_iter().map(|note| note.kind).collect::<Vec<_>>().concat();
         (list.findings.iter().filter(|it| it.is_part_of_stall).count(), kinds)
     };
     assert_eq!(list(true).await, (2, "all_silent".to_owned()));

@@ -87,7 +87,7 @@ fn a_regression_shares_the_dismissals_of_the_incident_that_it_explains() {
     cart.see(0, "loop", 1.0);
     cart.0.dismiss(&cart.find("loop").id, &dismissal(1, None));
     cart.0.apply(&[found(FindingKind::Regression, "cart", "loop", HOUR_MS)], HOUR_MS);
-    let states = |cart: &Cart| Vec::from_iter(cart.0.findings.iter().map(|stored| stored.finding.state));
+    let states = |cart: &Cart| cart.0.findings.iter().map(|stored| stored.finding.state).collect::<Vec<_>>();
     assert_eq!(states(&cart), [Dismissed, Dismissed]);
     cart.0.restore(&finding_id(FindingKind::Regression, "cart", "loop"), "", HOUR_MS).unwrap();
     assert_eq!(states(&cart), [Open, Open]);

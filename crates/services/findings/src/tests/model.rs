@@ -204,7 +204,9 @@ impl Story {
             }
             (7, _) => {
                 querier.store.erase(tenant, &delete_from(&self.minute.to_string(), service)).await.unwrap();
-                self.cases.iter_mut().filter(|case| case.service == service).for_each(|case| case.known = None);
+                for case in self.cases.iter_mut().filter(|case| case.service == service) {
+                    case.known = None;
+                }
                 self.erased.extend(listed.into_iter().map(|finding| finding.id));
             }
             (8..10, _) => querier.store.erase(tenant, &delete_from(&self.minute.to_string(), "other")).await.unwrap(),
@@ -257,7 +259,7 @@ impl Story {
         }
         let messages = chat.list_messages();
         chat.received.lock().bodies.clear();
-        let mut lines = Vec::from_iter(messages.concat().lines().filter_map(cut_figures));
+        let mut lines: Vec<_> = messages.concat().lines().filter_map(cut_figures).collect();
         lines.sort();
         expected.sort();
         assert_eq!(lines, expected, "minute {}: {:?}", self.minute, self.cases);
@@ -267,7 +269,7 @@ impl Story {
 
     fn compare_alerts(&mut self) {
         let is_active = |case: &&Case| case.is_active(self.minute, self.minute < self.dismissed_until[case.service]);
-        let mut expected = Vec::from_iter(self.cases.iter().filter(is_active).map(Case::name));
+        let mut expected: Vec<_> = self.cases.iter().filter(is_active).map(Case::name).collect();
         expected.sort();
         for ((replica, is_up), alerts) in self.receivers[1..].iter().zip(&mut self.alerts) {
             for alert in replica.list_alerts() {
@@ -283,7 +285,7 @@ impl Story {
                 is_renewed(ends_ms) || ends_ms > to_ms(self.minute) && !self.may_only_expire.contains(id)
             };
             let firing = alerts.iter().filter(|(id, (_, ends_ms))| is_firing(id, *ends_ms));
-            let mut firing = Vec::from_iter(firing.map(|(_, (row, _))| row.clone()));
+            let mut firing: Vec<_> = firing.map(|(_, (row, _))| row.clone()).collect();
             firing.sort();
             assert!(
                 !is_up || firing == expected,

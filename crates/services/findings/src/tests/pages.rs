@@ -27,7 +27,7 @@ async fn the_id_in_a_message_leads_to_its_figures_after_they_were_renewed_and_ex
     let list = async |id: Option<&str>| {
         findings.list_findings(&world.tenant, FindingFilter { id, ..EVERYTHING }).await.unwrap().findings
     };
-    assert_eq!(Vec::from_iter(list(None).await.iter().map(|it| it.kind)), [FindingKind::Regression; 2]);
+    assert_eq!(list(None).await.iter().map(|it| it.kind).collect::<Vec<_>>(), [FindingKind::Regression; 2]);
     assert_eq!(list(Some("0")).await, []);
 
     let [incident, regression] = <[Finding; 2]>::try_from(list(Some(id.as_str())).await).unwrap();

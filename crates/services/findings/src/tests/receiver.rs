@@ -73,7 +73,7 @@ impl TestReceiver {
     /// Lists the last version of each alert that was ever sent.
     pub(super) fn list_alerts(&self) -> Vec<Value> {
         let alerts = self.list_bodies().into_iter().flat_map(|body| body.as_array().unwrap().clone());
-        BTreeMap::from_iter(alerts.map(|alert| (alert["labels"].to_string(), alert))).into_values().collect()
+        alerts.map(|alert| (alert["labels"].to_string(), alert)).collect::<BTreeMap<_, _>>().into_values().collect()
     }
 }
 
@@ -81,7 +81,9 @@ impl Received {
     fn answer(&mut self, uri: Uri, headers: HeaderMap, body: Value) -> Option<Response> {
         self.requests += 1;
         self.last = (uri.clone(), headers);
-        self.on_request.take().into_iter().for_each(|action| action());
+        if let Some(action) = self.on_request.take() {
+            action();
+        }
         Some(match self.mood {
             Mood::Hanging => return None,
             Mood::Down => (StatusCode::GONE, format!("channel_is_archived at {uri}")).into_response(),

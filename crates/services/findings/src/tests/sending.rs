@@ -55,7 +55,7 @@ async fn long_names_are_shortened_and_a_chat_with_a_low_limit_gets_every_row() {
     chat.set(Mood::LengthMax(2000));
     let name = format!("shop::Cache<{}>::find", "std::größe<char>, ".repeat(300));
     let to_verdict = |number| Verdict::Fault(Box::new(incident(&format!("s{number}"), &name, NOW_MS, NOW_MS)));
-    world.store(&findings, &Vec::from_iter((0..40).map(to_verdict))).await;
+    world.store(&findings, &(0..40).map(to_verdict).collect::<Vec<_>>()).await;
     send_for(&world, &findings, 5).await;
     assert!(chat.list_messages()[0].ends_with("more will follow."));
     send_for(&world, &findings, 600).await;

@@ -48,13 +48,17 @@ pub(super) fn to_common_form(query: &Query) -> Query {
 
 /// The `queries` must have the same common form. Returns `None` if their result could not be split.
 pub(super) fn join_queries(queries: &[&Query]) -> Option<Query> {
-    let services = Vec::from_iter(queries.iter().filter_map(|query| find_service(query)));
+    let services: Vec<_> = queries.iter().filter_map(|query| find_service(query)).collect();
     let mut batched =
-        to_common_form(queries.first().filter(|_| BTreeSet::from_iter(&services).len() == queries.len())?);
+        to_common_form(queries.first().filter(|_| services.iter().collect::<BTreeSet<_>>().len() == queries.len())?);
     batched.selection = restrict_to_services(&batched.selection, MatchOp::Matches, &services).ok()?;
     let lacks_service = |names: &[String]| names.iter().all(|name| name != SERVICE_NAME);
     match &mut batched.kind {
-        Kind::Coverage(kind) => queries.iter().for_each(|query| kind.sample_labels.merge(list_sample_labels(query))),
+        Kind::Coverage(kind) => {
+            for query in queries {
+                kind.sample_labels.merge(list_sample_labels(query));
+            }
+        }
         Kind::Table(kind) if !kind.is_by_service => kind.is_by_service = true,
         Kind::FunctionSeries(kind) if lacks_service(&kind.group_by) => {
             kind.group_by.insert(0, SERVICE_NAME.to_owned());
@@ -124,7 +128,9 @@ impl Places<'_> {
         for new in all.new_sample_labels.iter() {
             let Some(at) = self.find(Some(new.service)) else { return vec![Part::AskAlone; self.queries.len()] };
             let mut own = Coverage::new(all.cell_ms);
-            new.label_names.iter().for_each(|name| own.new_sample_labels.insert(new.service, name));
+            for name in new.label_names {
+                own.new_sample_labels.insert(new.service, name);
+            }
             parts[at] = Part::Answer(Ok(own.into()));
         }
         parts

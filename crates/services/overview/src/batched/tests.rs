@@ -25,14 +25,14 @@ const SERVICES: [&str; 7] = ["a", "a.*", "a|b", "b", "damaged", "gauge", "thread
 /// Each service has one pod, which runs `main` and a function that is named like the service.
 fn answer_from_model(query: &Query) -> PartialAnswer {
     let selector = &query.selection.selector;
-    let services =
-        Vec::from_iter(SERVICES.into_iter().filter(|it| selector.may_match_series_with_label(SERVICE_NAME, it)));
+    let services: Vec<_> =
+        SERVICES.into_iter().filter(|it| selector.may_match_series_with_label(SERVICE_NAME, it)).collect();
     let labels = |service: &str| Labels::from_pairs([(SERVICE_NAME, service), ("pod", &format!("{service}-0"))]);
     let result = match &query.kind {
         Kind::LabelSets(kind) => {
             let reduce =
                 |service: &&str| labels(service).filtered(|label| kind.names.contains(&label.name.to_string()));
-            BTreeSet::from_iter(services.iter().map(reduce).filter(|set| !set.is_empty())).into()
+            services.iter().map(reduce).filter(|set| !set.is_empty()).collect::<BTreeSet<_>>().into()
         }
         Kind::Coverage(kind) => {
             let mut coverage = Coverage::new(kind.cell_ms);
@@ -53,8 +53,8 @@ fn answer_from_model(query: &Query) -> PartialAnswer {
         Kind::FunctionSeries(kind) => {
             let mut series = FunctionSeriesResult::default();
             for service in &services {
-                let group =
-                    Vec::from_iter(kind.group_by.iter().map(|name| labels(service).get(name).map(str::to_owned)));
+                let group: Vec<_> =
+                    kind.group_by.iter().map(|name| labels(service).get(name).map(str::to_owned)).collect();
                 for function in [service, "main"].into_iter().filter(|name| kind.functions.matches(name)) {
                     let function = function.to_owned();
                     series.functions.push(FunctionTimeSeries { group: group.clone(), function, points: Vec::new() });
@@ -63,9 +63,9 @@ fn answer_from_model(query: &Query) -> PartialAnswer {
             }
             series.into()
         }
-        _ => BTreeSet::from_iter(services.iter().map(|service| (*service).to_owned())).into(),
+        _ => services.iter().map(|service| (*service).to_owned()).collect::<BTreeSet<_>>().into(),
     };
-    let excluded = Vec::from_iter(services.contains(&"damaged").then(|| "block X: cut".to_owned()));
+    let excluded: Vec<_> = services.contains(&"damaged").then(|| "block X: cut".to_owned()).into_iter().collect();
     PartialAnswer { result, stats: QueryStats { excluded, ..QueryStats::default() } }
 }
 
@@ -100,7 +100,7 @@ async fn count_queries(services: &[&str], list_queries: impl Fn(&str) -> Vec<Que
             assert_eq!(format!("{answer:?}"), format!("{expected:?}"));
         }
     };
-    let detectors = Vec::from_iter(services.iter().map(|service| ask(batched.add_handle(), list_queries(service))));
+    let detectors: Vec<_> = services.iter().map(|service| ask(batched.add_handle(), list_queries(service))).collect();
     tokio::join!(join_all(detectors), batched.serve());
     count.load(Ordering::Relaxed)
 }

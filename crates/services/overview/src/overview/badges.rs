@@ -46,7 +46,7 @@ impl Overviews {
         let selection = self.select_history(request, &selection);
         let mut kinds = self.list_fleet_kinds(request, &selection).await?;
         if kinds.len() > FLEET_KINDS_MAX {
-            let names = Vec::from_iter(kinds.drain(FLEET_KINDS_MAX..).map(|kind| kind.name));
+            let names: Vec<_> = kinds.drain(FLEET_KINDS_MAX..).map(|kind| kind.name).collect();
             let text =
                 format!("These kinds of measurement were not searched for trouble: {}.", join_first_names(&names));
             list.notes.push(QueryResultCaveat::new("kinds_left_out", text));
@@ -67,7 +67,7 @@ impl Overviews {
         }
         let search = BadgeSearch { api: self, request, selection: &selection, probes: &probes, findings };
         for some in suspects.chunks(SERVICES_AT_ONCE) {
-            let reads = Vec::from_iter(some.iter().map(|suspect| Box::pin(search.search_in_own_tenant(suspect))));
+            let reads: Vec<_> = some.iter().map(|suspect| Box::pin(search.search_in_own_tenant(suspect))).collect();
             for (badged, note) in try_join_all(reads).await? {
                 if let Some(BadgedService { badge, incident }) = badged {
                     list.badges.push(badge);
@@ -91,7 +91,7 @@ impl Overviews {
         let query = Query::new(selection, kind::LabelSets { names: vec![label_name::PROFILE_TYPE.to_owned()] });
         let sets: BTreeSet<Labels> = self.frontend.execute(request, query).await?;
         let types = sets.iter().filter_map(|set| set.get(label_name::PROFILE_TYPE)).map(str::to_owned);
-        Ok(group_types_for_overview(&Vec::from_iter(types)))
+        Ok(group_types_for_overview(&types.into_iter().collect::<Vec<_>>()))
     }
 }
 
@@ -131,12 +131,14 @@ async fn list_suspects(probes: &[Probe<'_>]) -> Result<Vec<Suspect>, StatusError
             let sets: BTreeSet<Labels> =
                 probe.api.frontend.execute(probe.request, Query::new(selection, kind::LabelSets { names })).await?;
             let services = sets.iter().filter_map(|set| to_service_key(|name| set.get(name)));
-            services.for_each(|service| samples.add_service(service, index));
+            for service in services {
+                samples.add_service(service, index);
+            }
         }
         let pod_labels = WellKnownLabelKind::PROCESS_IDENTITY
             .iter()
             .filter_map(|kind| probe.find_label(kind.label_names().iter().copied()));
-        let by_pod = Vec::from_iter(by_service.iter().copied().chain(pod_labels));
+        let by_pod: Vec<_> = by_service.iter().copied().chain(pod_labels).collect();
         for (time, span) in list_sample_times(probe.find_end_ms()) {
             if !probe.can_read(span.from_ms) {
                 continue;
@@ -180,7 +182,9 @@ impl<'a> BadgeSearch<'a> {
         let (mut badged, note) = Box::pin(search.find_badge(&suspect)).await?;
         if let Some(BadgedService { badge, incident }) = &mut badged {
             badge.tenant = Some(tenant.to_owned());
-            incident.iter_mut().for_each(|finding| tenant.clone_into(&mut finding.tenant));
+            for finding in incident.iter_mut() {
+                tenant.clone_into(&mut finding.tenant);
+            }
         }
         Ok((badged, note))
     }

@@ -90,7 +90,7 @@ impl<'a> Evaluation<'a, '_> {
         let Some((main, others)) = self.kinds.split_first() else { return Ok(found) };
         // If several verdicts are about one trouble, the first is shown. A wait is more informative than the line that unlocks, and a leak
         // more than its allocations.
-        let mut others = Vec::from_iter(others.iter().filter(|kind| is_chosen(kind)));
+        let mut others: Vec<_> = others.iter().filter(|kind| is_chosen(kind)).collect();
         others.sort_by_key(|it| {
             let category = ProfileCategory::from_profile_types(&it.kind);
             (
@@ -108,7 +108,9 @@ impl<'a> Evaluation<'a, '_> {
                 break;
             }
             // Later kinds need only the functions of the main one.
-            found.histories.iter_mut().skip(1).filter_map(Arc::get_mut).for_each(|it| it.today.forget_functions());
+            for it in found.histories.iter_mut().skip(1).filter_map(Arc::get_mut) {
+                it.today.forget_functions();
+            }
         }
         Ok(found)
     }

@@ -75,7 +75,7 @@ impl Overviews {
     }
 
     async fn list_types(&self, request: &Request, selection: &Selection) -> Result<Vec<String>, StatusError> {
-        Ok(Vec::from_iter(self.list_values(request, selection, label_name::PROFILE_TYPE).await?))
+        Ok(self.list_values(request, selection, label_name::PROFILE_TYPE).await?.into_iter().collect::<Vec<_>>())
     }
 
     async fn list_values(
@@ -200,7 +200,7 @@ impl Overviews {
             text: format!("Show what {} waited for in {}", lead.to.service, lead.to.function),
             to: lead.to,
         });
-        let mut steps = Vec::from_iter(parts.chain(waits).take(OFFERS_MAX));
+        let mut steps: Vec<_> = parts.chain(waits).take(OFFERS_MAX).collect();
         steps.push(offer(format!("Show {} of all requests", profile_kind_title(&kind.name)), &kind.name, selection));
         Ok(EmptyResultReason { reason: "no_samples".to_owned(), text, steps })
     }

@@ -128,7 +128,7 @@ impl KindProfiles<'_> {
         let request = Request { senders, ..self.request.clone() };
         let labels = self.find_pod_labels();
         let names = labels.list_names();
-        let names = Vec::from_iter(names.iter().map(String::as_str));
+        let names: Vec<_> = names.iter().map(String::as_str).collect();
         let (totals, _charges) =
             Box::pin(self.during(span).in_attempt(&request).read_series(&names, MINUTE_MS)).await?;
         let processes = totals.readings.profiled_processes();

@@ -102,7 +102,7 @@ fn to_scope(name: &str, profiles: &KindProfiles<'_>) -> SelectorWithTimeRange {
 /// Reads the labels for routing alerts that all selected profiles share.
 async fn read_common_labels(profiles: &KindProfiles<'_>) -> Result<Labels, StatusError> {
     let names = list_routing_label_names().filter(|name| profiles.label_names.contains(*name));
-    let names = Vec::from_iter(names.map(str::to_owned));
+    let names: Vec<_> = names.map(str::to_owned).collect();
     let mut sets = BTreeSet::<Labels>::new();
     for selection in profiles.selections().into_iter().filter(|_| !names.is_empty()) {
         let query = Query::new(selection, kind::LabelSets { names: names.clone() });

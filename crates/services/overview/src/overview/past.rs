@@ -43,7 +43,11 @@ async fn list_episodes(section: &Section<'_>, is_main: bool) -> Result<Vec<TimeR
     let unit = section.measured.totals.total().value_unit;
     let least = find_least_change(if source.is_cpu_time { "cores" } else { &unit });
     let list = |chart: &Chart, within: TimeRange| {
-        Vec::from_iter(chart.list_peaks(least, within).into_iter().chain(chart.find_pause(within).filter(|_| is_main)))
+        chart
+            .list_peaks(least, within)
+            .into_iter()
+            .chain(chart.find_pause(within).filter(|_| is_main))
+            .collect::<Vec<_>>()
     };
     let range = TimeRange::half_open(source.range().0, source.find_end_ms());
     let last_hours = choose_history(range.until_ms);

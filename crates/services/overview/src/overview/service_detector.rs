@@ -162,7 +162,7 @@ impl ServiceDetector {
             let sources = Box::pin(api.list_overview_sources(request, &selection)).await?;
             self.kinds = sources.kinds.into_iter().map(KindProfiles::into_known).collect();
         }
-        let kinds = Vec::from_iter(self.kinds.iter().map(|kind| kind.open(api, request, &selection)));
+        let kinds: Vec<_> = self.kinds.iter().map(|kind| kind.open(api, request, &selection)).collect();
         self.records.begin_evaluation(reading);
         let listening_since_ms = known.listening_since_ms;
         let evaluation =
@@ -180,12 +180,14 @@ impl ServiceDetector {
         let TenantMinute { api, until_ms, .. } = *own.minute;
         let request = &own.begin_request();
         let selection = own.minute.select_service(request, &self.service);
-        let kinds = Vec::from_iter(self.kinds.iter().map(|kind| kind.open(api, request, &selection)));
+        let kinds: Vec<_> = self.kinds.iter().map(|kind| kind.open(api, request, &selection)).collect();
         let Some(kind) = kinds.iter().find(|it| it.kind.name == test.measurement) else { return Ok(None) };
         let moment = EvaluationPoint { until_ms, records: &Records::default() };
         let span = TimeRange::half_open(until_ms - RECOVERY_WINDOW_MS, until_ms);
         let Some(grid) = Box::pin(kind.read_grid(moment, span)).await? else { return Ok(None) };
-        Box::pin(kind.add_functions(moment, grid, &BTreeSet::from_iter(test.function.clone()))).await.map(Some)
+        Box::pin(kind.add_functions(moment, grid, &test.function.clone().into_iter().collect::<BTreeSet<_>>()))
+            .await
+            .map(Some)
     }
 }
 

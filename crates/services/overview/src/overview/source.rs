@@ -154,10 +154,10 @@ impl Overviews {
         let label_names = SDK_LABELS.iter().chain([&label_name::PROFILE_TYPE]).map(|name| (*name).to_owned()).collect();
         let query = Query::new(whole, kind::LabelSets { names: label_names });
         let sets: BTreeSet<Labels> = self.frontend.execute(request, query).await?;
-        let types = BTreeSet::from_iter(sets.iter().filter_map(|set| set.get(label_name::PROFILE_TYPE)));
-        let kinds = group_types_for_overview(&Vec::from_iter(types.into_iter().map(str::to_owned)));
-        let signatures = Vec::from_iter(sets.iter().flat_map(|set| SDK_LABELS.map(|name| set.value_or_empty(name))));
-        let topics = Vec::from_iter(kinds.iter().map(ProfileCategory::from_profile_types));
+        let types: BTreeSet<_> = sets.iter().filter_map(|set| set.get(label_name::PROFILE_TYPE)).collect();
+        let kinds = group_types_for_overview(&types.into_iter().map(str::to_owned).collect::<Vec<_>>());
+        let signatures: Vec<_> = sets.iter().flat_map(|set| SDK_LABELS.map(|name| set.value_or_empty(name))).collect();
+        let topics: Vec<_> = kinds.iter().map(ProfileCategory::from_profile_types).collect();
         let service = service_of(&selection.selector).filter(|_| !kinds.is_empty());
         let missing =
             service.map(|service| hints_for_missing_profiles(&service, &signatures, &topics)).unwrap_or_default();
@@ -377,7 +377,7 @@ impl<'a> KindProfiles<'a> {
     /// Reads the cost of each combination of values of some labels, the largest first.
     pub(super) async fn read_rows(&self, labels: &[&str]) -> Result<Vec<GroupByResultRow>, StatusError> {
         let (totals, _charges) = self.read_series(labels, self.step_ms()).await?;
-        let names = Vec::from_iter(labels.iter().map(|name| (*name).to_owned()));
+        let names: Vec<_> = labels.iter().map(|name| (*name).to_owned()).collect();
         Ok(totals.rows_by_label_group(&names).into_iter().map(|group| group.row).collect())
     }
 
@@ -415,7 +415,7 @@ impl<'a> KindProfiles<'a> {
             () if filter.may_drop_stacks() => Detail::Samples,
             () => detail,
         };
-        let group_by = Vec::from_iter(group_by.iter().map(|name| (*name).to_owned()));
+        let group_by: Vec<_> = group_by.iter().map(|name| (*name).to_owned()).collect();
         let selection = self.selection.clone();
         let query = FunctionSeriesQuery {
             selection,

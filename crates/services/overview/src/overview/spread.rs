@@ -24,8 +24,8 @@ pub(super) async fn list_labels_with_excess(sides: &Sides<'_>) -> Result<Vec<Str
             .chain([WellKnownLabelKind::Version, WellKnownLabelKind::Profiler]);
         name.starts_with("__") || name == label_name::SERVICE_NAME || kinds.any(|kind| kind.includes_label_name(name))
     };
-    let mut names =
-        Vec::from_iter(sides.candidate.label_names.iter().map(String::as_str).filter(|name| !has_own_rule(name)));
+    let mut names: Vec<_> =
+        sides.candidate.label_names.iter().map(String::as_str).filter(|name| !has_own_rule(name)).collect();
     names.sort_by_key(|name| !ENDPOINT_LABELS.contains(name));
     let mut named = Vec::new();
     for name in names.into_iter().take(LABELS_MAX) {
@@ -49,7 +49,9 @@ pub(super) async fn list_other_services(sides: &Sides<'_>, function: &str) -> Re
         let profiles = fleet.within(from_ms.max(until_ms - RECENT as i64 * MINUTE_MS), until_ms);
         let own = read_costs(&profiles.with_term(&focus), label_name::SERVICE_NAME).await?;
         let mut costs = read_costs(&profiles, label_name::SERVICE_NAME).await?;
-        costs.iter_mut().for_each(|(service, cost)| *cost = own.get(service).map_or(0.0, |own| own / *cost));
+        for (service, cost) in &mut costs {
+            *cost = own.get(service).map_or(0.0, |own| own / *cost);
+        }
         shares.push(costs);
     }
     let own_service = service_of(&selection.selector);

@@ -32,7 +32,7 @@ impl Overviews {
         let mut lists = Vec::new();
         let mut unjudged = BTreeSet::new();
         for some in request.list_read_limits(&selector).chunks(TENANTS_AT_ONCE) {
-            let reads = Vec::from_iter(some.iter().map(|own| findings.read_badges(&own.tenant)));
+            let reads: Vec<_> = some.iter().map(|own| findings.read_badges(&own.tenant)).collect();
             for (own, stored) in some.iter().zip(try_join_all(reads).await?) {
                 let Some(stored) = stored else {
                     unjudged.insert(own.tenant.clone());

@@ -63,7 +63,7 @@ impl Overviews {
             }
             if places.is_empty() {
                 let (start, end) = (selection.range.start().0, selection.range.end().0);
-                let sources = Vec::from_iter(sources.iter().map(|source| source.within(start, end)));
+                let sources: Vec<_> = sources.iter().map(|source| source.within(start, end)).collect();
                 places = Box::pin(self.list_waiting_services(request, &sources, &selection)).await?;
                 report.notes.extend(Box::pin(self.note_missing_ids(request, &places)).await?);
             }
@@ -96,7 +96,7 @@ impl Overviews {
         start_ms: i64,
     ) -> Result<i64, StatusError> {
         let earlier = dots.iter().filter(|dot| dot.key.time.to_ms().0 < start_ms);
-        let profile_ids = Vec::from_iter(earlier.map(|dot| dot.key.profile_id));
+        let profile_ids: Vec<_> = earlier.map(|dot| dot.key.profile_id).collect();
         if profile_ids.is_empty() {
             return Ok(start_ms);
         }
@@ -159,7 +159,7 @@ impl Overviews {
                 format!("These are {PARTS_MAX} of {} parts.", found.len()),
             ));
         }
-        let services = BTreeSet::from_iter(found.iter().map(|(_, service, _)| service));
+        let services: BTreeSet<_> = found.iter().map(|(_, service, _)| service).collect();
         if let Some((first, ..)) = found.first() {
             let mostly = if ProfileCategory::from_profile_types(&first.kind) == ProfileCategory::Cpu {
                 ""
@@ -253,11 +253,10 @@ impl Overviews {
         let mut services: BTreeSet<String> = self.frontend.execute(request, query).await?;
         if services.len() > SERVICES_MAX {
             services.clear();
-            let waiting = Vec::from_iter(
-                sources
-                    .iter()
-                    .filter(|source| ProfileCategory::from_profile_types(&source.kind) == ProfileCategory::Waiting),
-            );
+            let waiting: Vec<_> = sources
+                .iter()
+                .filter(|source| ProfileCategory::from_profile_types(&source.kind) == ProfileCategory::Waiting)
+                .collect();
             for source in &waiting {
                 let groups = source.read_groups(label_name::SERVICE_NAME).await?;
                 let largest = groups.into_iter().take((SERVICES_MAX / waiting.len()).max(1));
@@ -291,7 +290,7 @@ impl Overviews {
         }
         report
             .waits
-            .extend(find_waits(&Vec::from_iter(sources.iter().zip(&measured))).into_iter().map(|wait| wait.hint));
+            .extend(find_waits(&sources.iter().zip(&measured).collect::<Vec<_>>()).into_iter().map(|wait| wait.hint));
         Ok(())
     }
 }

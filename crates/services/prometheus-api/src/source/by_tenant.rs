@@ -27,7 +27,7 @@ impl ProfileSource<'_> {
         self.request.notices.record_cut(self.request.narrow(&selector).find_cut(load.after, load.until));
         let mut all = Vec::new();
         for some in self.request.split_by_tenant(&selector).chunks(TENANTS_AT_ONCE) {
-            let loads = Vec::from_iter(some.iter().map(|own| Box::pin(self.load_labelled(own, &load))));
+            let loads: Vec<_> = some.iter().map(|own| Box::pin(self.load_labelled(own, &load))).collect();
             self.add(&mut all, try_join_all(loads).await?.into_iter().flatten().collect())?;
         }
         Ok(all)
@@ -43,7 +43,9 @@ impl ProfileSource<'_> {
         check_length(length_ms, own.limits.widest.length).map_err(|error| name_tenant(tenant, error))?;
         let source = ProfileSource::new(self.api, own);
         let mut all = Box::pin(source.load_of_tenant(load)).await.map_err(|error| name_tenant(tenant, error))?;
-        source.warnings().into_iter().for_each(|warning| self.warn(warning));
+        for warning in source.warnings() {
+            self.warn(warning);
+        }
         for series in &mut all {
             let mut labels = LabelsBuilder::from_labels(&series.labels);
             labels.set(TENANT_ID, tenant.as_str());

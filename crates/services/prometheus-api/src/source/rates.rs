@@ -151,7 +151,7 @@ impl ProfileSource<'_> {
             return Ok(None);
         }
         let now = self.api.frontend.now().0.0;
-        let ends = Vec::from_iter(load.ends.iter());
+        let ends: Vec<_> = load.ends.iter().collect();
         let window_ms = load.window_ms();
         let (pushes, windows) = run_blocking(move || {
             let windows = RateWindows::new(&pushes.processes, &ends, window_ms, now);
@@ -180,7 +180,7 @@ impl ProfileSource<'_> {
         if !has_totals {
             let group_by: BTreeSet<_> = names.iter().chain(&keys).cloned().collect();
             let cells = SampleLoadRequest { bucket_ms: cell_ms, ..load.clone() };
-            values = self.read(selected, &cells, selection, &Vec::from_iter(group_by)).await?;
+            values = self.read(selected, &cells, selection, &group_by.into_iter().collect::<Vec<_>>()).await?;
         }
 
         let unwanted = keys.iter().filter(|key| !names.contains(key)).map(|(_, shown)| shown.clone()).collect();

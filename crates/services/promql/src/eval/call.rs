@@ -232,9 +232,9 @@ fn relabel(
         change(&mut labels);
         evaluator.budget.charge_label_bytes(labels.iter().map(|(name, value)| name.len() + value.len()).sum())?;
         let mut builder = LabelsBuilder::default();
-        labels.iter().for_each(|(name, value)| {
+        for (name, value) in &labels {
             builder.set(name, value);
-        });
+        }
         let name = builder.remove(label_name::NAME);
         Ok(Series { name, labels: builder.build(), values: series.values })
     };

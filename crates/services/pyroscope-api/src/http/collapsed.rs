@@ -23,8 +23,8 @@ pub(super) async fn read_tree(
 /// Streams the call tree as folded stacks, one line per stack. Every line repeats all callers, so the text is far larger than the tree. It
 /// is therefore generated while it is being sent.
 pub(super) fn write_lines(tree: &Tree) -> Body {
-    let names = Vec::from_iter(tree.names().map(|name| name.replace(';', ":").replace(['\n', '\r'], " ")));
-    let nodes = Vec::from_iter(tree.iter_with_name_ids());
+    let names: Vec<_> = tree.names().map(|name| name.replace(';', ":").replace(['\n', '\r'], " ")).collect();
+    let nodes: Vec<_> = tree.iter_with_name_ids().collect();
     let lines = (1..=nodes.len()).filter_map(move |mut node| {
         let value = Some(nodes[node - 1].2).filter(|value| *value != 0)?;
         let mut frames = Vec::new();

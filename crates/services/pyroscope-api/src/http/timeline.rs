@@ -33,7 +33,9 @@ impl Axis {
     pub(super) fn timeline(self, series: &[v1::Series]) -> Result<FlamebearerTimeline, StatusError> {
         self.check(1)?;
         let mut timeline = self.empty();
-        series.iter().for_each(|one| self.fill(&mut timeline, one));
+        for one in series {
+            self.fill(&mut timeline, one);
+        }
         Ok(timeline)
     }
 

@@ -59,7 +59,7 @@ impl Repeats {
     fn select_namesakes(&self, whole: &Selection) -> Result<Vec<Selection>, StatusError> {
         let mut selections = Vec::new();
         for (service, repeating) in &self.twice {
-            let others = Vec::from_iter(self.examined[service].difference(repeating));
+            let others: Vec<_> = self.examined[service].difference(repeating).collect();
             if !others.is_empty() {
                 let of_service = restrict_to_services(whole, MatchOp::Matches, &[service])?;
                 selections.push(restrict_to_values(&of_service, label_name::TENANT_ID, MatchOp::Matches, &others)?);
@@ -126,7 +126,7 @@ impl QueryFrontend {
             return self.resolve_absent_kind(request, &name, presumed, &stored).await;
         }
         let mut selections = Vec::new();
-        let mut notes = Vec::from_iter(stored.left_out(&ids));
+        let mut notes: Vec<_> = stored.left_out(&ids).into_iter().collect();
         notes.extend(allocation_fallback_warning(&name, &ids).map(|text| QueryResultCaveat::new("other_types", text)));
         notes.extend(ids.iter().any(|id| stored.estimated.contains(id)).then(QueryResultCaveat::for_estimated_stacks));
         notes.extend(ids.iter().any(|id| stored.from_wall_clock.contains(id)).then(note_cpu_time_from_wall_clock));
@@ -143,7 +143,7 @@ impl QueryFrontend {
                 selections.push(whole);
                 continue;
             }
-            let repeated = Vec::from_iter(repeats.twice.keys().cloned());
+            let repeated: Vec<_> = repeats.twice.keys().cloned().collect();
             let text = format!(
                 "{id} is left out for {}: the same processes store this measurement under another type too.",
                 join_first_names(&repeated)
@@ -176,7 +176,7 @@ impl QueryFrontend {
         }
         let text = format!("No profile type matches {name:?}. The selection has {choices}.");
         let note = (!kinds.is_empty()).then(|| QueryResultCaveat::new("other_types", text));
-        Ok(StoredSelections { selections: vec![presumed], is_stored: false, notes: Vec::from_iter(note) })
+        Ok(StoredSelections { selections: vec![presumed], is_stored: false, notes: note.into_iter().collect() })
     }
 
     /// Lists the kinds of measurement of the series that match a selector.

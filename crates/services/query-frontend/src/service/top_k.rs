@@ -59,7 +59,9 @@ impl QueryFrontend {
             let mut drawing = request.memory.reserve_nothing();
             let find = move || {
                 let mut sums: [SumSet; SIDES] = std::array::from_fn(|_| SumSet::default());
-                sum_sets.into_iter().for_each(|(side, trees, weight)| sums[side].append_weighted(trees, weight));
+                for (side, trees, weight) in sum_sets {
+                    sums[side].append_weighted(trees, weight);
+                }
                 let verdict = HeaviestCallTreeNodes::search_server_results(sums, max_nodes, &demand);
                 drop(charges);
                 match verdict {

@@ -38,14 +38,16 @@ pub async fn derive_block_meta(bucket: &Bucket, tenant: &TenantId, entry: &Block
     if !entry.files.is_empty() {
         return Ok(entry.clone());
     }
-    let mut partitions = Vec::from_iter((0..=u16::MAX).take(entry.partition_count()).map(new_partition));
+    let mut partitions: Vec<_> = (0..=u16::MAX).take(entry.partition_count()).map(new_partition).collect();
     let mut files = Vec::new();
     for table in TABLES {
         let file = UnlistedFile { bucket, block: entry.ulid, folder: block_folder(tenant, entry.ulid), table };
         files.push(match file.add_to_partitions(&mut partitions).await {
             // A salvage can do without one of these. It treats an empty file as damaged.
             Err(error) if error.is_missing_or_damaged() && matches!(table, Table::Frames | Table::FunctionStacks) => {
-                partitions.iter_mut().for_each(|partition| table.set_rows(&mut partition.tables, RowRange::default()));
+                for partition in &mut partitions {
+                    table.set_rows(&mut partition.tables, RowRange::default());
+                }
                 file.describe_as_empty()
             }
             described => described?,
@@ -177,7 +179,7 @@ async fn describe_series(
     let columns = table.read(&["service_name", "profile_type", "min_time_ns", "max_time_ns"], &[rows]).await?;
     let list_texts = |name| -> Result<Vec<String>, ReadError> {
         let texts = columns.parts::<StringArray>(name)?.into_iter().flat_map(|array| array.iter()).flatten();
-        let distinct = BTreeSet::from_iter(texts.filter(|text| !text.is_empty()));
+        let distinct: BTreeSet<_> = texts.filter(|text| !text.is_empty()).collect();
         Ok(distinct.into_iter().map(str::to_owned).collect())
     };
     partition.service_name = list_texts("service_name")?.pop().unwrap_or_default();

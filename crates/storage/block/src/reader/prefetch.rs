@@ -206,7 +206,9 @@ impl BlockReader {
                 }
                 is_needed = true;
                 if table == Table::Pushes {
-                    self.missing_pushes(part, needs)?.into_iter().for_each(|range| push(&mut rows, range));
+                    for range in self.missing_pushes(part, needs)? {
+                        push(&mut rows, range);
+                    }
                 } else if self.reads_all_rows(part, table, needs, &mut room)? {
                     push(&mut rows, range);
                 }

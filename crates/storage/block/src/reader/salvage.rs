@@ -114,7 +114,7 @@ impl BlockReader {
     #[boxed]
     pub async fn into_salvaging(mut self, level: SalvageLevel) -> Result<Self, ReadError> {
         let mut partitions = Vec::new();
-        for part in Vec::from_iter(self.meta.partitions.iter().map(|partition| partition.part)) {
+        for part in self.meta.partitions.iter().map(|partition| partition.part).collect::<Vec<_>>() {
             partitions.push(self.examine_partition(part, level).await?);
             self.evict_partition(part);
         }

@@ -106,7 +106,9 @@ impl SampleFetchPlan {
                 (Table::ServiceSamples, &missing.of_service, &mut of_service),
             ] {
                 let first = reader.rows(missing.part, table)?.start;
-                rows.iter().for_each(|rows| push(in_file, first + rows.start..first + rows.end));
+                for rows in rows {
+                    push(in_file, first + rows.start..first + rows.end);
+                }
             }
         }
         let mut columns = self.columns;

@@ -55,7 +55,9 @@ impl Samples {
 
     pub(super) fn multiply(&mut self, rows: Range<usize>, scale: i64) {
         if scale != 1 {
-            self.values[rows].iter_mut().for_each(|value| *value = value.wrapping_mul(scale));
+            for value in &mut self.values[rows] {
+                *value = value.wrapping_mul(scale);
+            }
         }
     }
 

@@ -116,7 +116,9 @@ impl BlockReader {
         let own = all.series().find(|first| type_of(*first) == type_of(series));
         let mut rollups = own.map(|own| all.cover(own, from.0, to.0).rollups).unwrap_or_default();
         rollups.sort_by_key(|rollup| (rollup.samples().start, rollup.samples().end));
-        rollups.iter_mut().for_each(|rollup| rollup.time_ns = rollup.time_ns.max(partition.min_time_ns));
+        for rollup in &mut rollups {
+            rollup.time_ns = rollup.time_ns.max(partition.min_time_ns);
+        }
         let gaps = range.gaps(partition, i64::from(partition.tables.service_step_s) * 1000);
         Ok((
             rollups.into_iter().map(|rollup| (series, rollup)).collect(),

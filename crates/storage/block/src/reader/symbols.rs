@@ -202,7 +202,9 @@ pub(super) fn each_function(
 ) -> Result<(), ReadError> {
     let names = functions.parts::<StringArray>("name")?.into_iter().flat_map(|part| part.iter());
     let files = functions.parts::<StringArray>("filename")?.into_iter().flat_map(|part| part.iter());
-    names.zip(files).for_each(|(name, file)| sink(name.unwrap_or_default(), file.unwrap_or_default()));
+    for (name, file) in names.zip(files) {
+        sink(name.unwrap_or_default(), file.unwrap_or_default());
+    }
     Ok(())
 }
 

@@ -72,7 +72,9 @@ fn batch_bytes(batch: &[Column]) -> usize {
 fn by_column(batches: impl Iterator<Item = Vec<Column>>, fields: &Fields) -> Vec<Vec<Column>> {
     let mut columns: Vec<Vec<Column>> = fields.iter().map(|_| Vec::new()).collect();
     for batch in batches {
-        columns.iter_mut().zip(batch).for_each(|(column, piece)| column.push(piece));
+        for (column, piece) in columns.iter_mut().zip(batch) {
+            column.push(piece);
+        }
     }
     columns
 }

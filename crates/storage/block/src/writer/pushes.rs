@@ -102,7 +102,7 @@ pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Opti
         }
     });
     let column =
-        |at: usize| values(Int64Array::from(Vec::from_iter(sections.iter().flatten().map(|row| encode(row)[at]))));
+        |at: usize| values(Int64Array::from(sections.iter().flatten().map(|row| encode(row)[at]).collect::<Vec<_>>()));
     let first = part_column(part, sections.iter().map(Vec::len).sum());
     Some((
         [first].into_iter().chain((0..PUSH_COLUMNS.len()).map(column)).collect(),
@@ -153,7 +153,9 @@ fn find_owners(series: &[SeriesProfiles<'_>]) -> Vec<Vec<u32>> {
     for mut profiles in by_type.into_values() {
         profiles.sort_by(|left, right| left.0.cmp(&right.0).then_with(|| id(left).cmp(&id(right))));
         for push in profiles.chunk_by(|left, right| left.0 == right.0 && id(left) == id(right)) {
-            push.iter().for_each(|(_, at, number)| owners[*at as usize][*number as usize] = push[0].1);
+            for (_, at, number) in push {
+                owners[*at as usize][*number as usize] = push[0].1;
+            }
         }
     }
     owners
@@ -190,7 +192,9 @@ impl Pushes<'_> {
             }
         }
         let mut processes = BTreeMap::<u32, Vec<u32>>::new();
-        (0..roots.len() as u32).for_each(|at| processes.entry(find(&mut roots, at)).or_default().push(at));
+        for at in 0..roots.len() as u32 {
+            processes.entry(find(&mut roots, at)).or_default().push(at);
+        }
         processes.into_values()
     }
 

@@ -79,8 +79,12 @@ impl RollupWriter {
 
     /// Finishes the current series.
     pub(super) fn end_series(&mut self, series: u32, scale: i64) {
-        (0..self.levels.len()).for_each(|level| self.end_period(level, scale));
-        self.levels.iter_mut().rev().for_each(|(_, rows)| self.done.append(rows));
+        for level in 0..self.levels.len() {
+            self.end_period(level, scale);
+        }
+        for (_, rows) in self.levels.iter_mut().rev() {
+            self.done.append(rows);
+        }
         self.done.end_series(series);
     }
 

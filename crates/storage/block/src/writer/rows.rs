@@ -226,7 +226,7 @@ impl Samples {
         let spans = if self.span.is_empty() {
             Column::Nulls(rows)
         } else {
-            values(UInt64Array::from_iter(self.span.iter().map(|span| (*span != 0).then_some(*span))))
+            values(self.span.iter().map(|span| (*span != 0).then_some(*span)).collect::<UInt64Array>())
         };
         vec![
             part_column(part, rows),

@@ -86,8 +86,8 @@ impl ServiceRollups {
         let rows_of =
             |steps: usize| (0..steps).filter(|at| is_stored(*at, steps)).map(|at| levels[at].1).sum::<usize>();
         let steps = (1..=levels.len()).rev().find(|steps| rows_of(*steps) <= self.rows_max(*steps))?;
-        let levels =
-            Vec::from_iter((0..steps).zip(levels).filter(|(at, _)| is_stored(*at, steps)).map(|(_, level)| level));
+        let levels: Vec<_> =
+            (0..steps).zip(levels).filter(|(at, _)| is_stored(*at, steps)).map(|(_, level)| level).collect();
         let shortest_s = levels.last()?.0;
         let mut rows = Rows::default();
         let mut all: Vec<_> = levels
@@ -118,7 +118,9 @@ impl ServiceRollups {
                 self.dense[stack as usize] = before.saturating_add(value);
                 before == 0
             });
-            sums.iter_mut().for_each(|(stack, sum)| *sum = std::mem::take(&mut self.dense[*stack as usize]));
+            for (stack, sum) in sums.iter_mut() {
+                *sum = std::mem::take(&mut self.dense[*stack as usize]);
+            }
             sums.shrink_to_fit();
             // A saturated sum is not exact, so discard all service rollups of this partition.
             if sums.iter().any(|(_, sum)| *sum == i64::MAX) {
@@ -153,7 +155,7 @@ mod tests {
         let mut rollups = ServiceRollups::new(24 * 100 * profiles_per_hour as u64);
         rollups.start_series(0, &Labels::from_pairs([(label_name::PROFILE_TYPE, "cpu")]));
         for at in 0..24 * profiles_per_hour {
-            let own = Vec::from_iter((0..100).map(|stack| (stack + 100 * at as u32) % stacks));
+            let own: Vec<_> = (0..100).map(|stack| (stack + 100 * at as u32) % stacks).collect();
             rollups.add(at * 3600 / profiles_per_hour * SECOND_NS, 1, &own, &[1; 100]);
         }
         rollups.finish().map(|(_, step_s)| step_s)

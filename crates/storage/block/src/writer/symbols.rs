@@ -64,12 +64,16 @@ impl<'a> UsedSymbols<'a> {
     /// `used[stack]` is true for the stacks that samples refer to.
     pub(super) fn new(source: &'a dyn SymbolSource, used: &[bool]) -> Self {
         let stacks = Preorder::new(used, |stack| source.stack_parent(stack));
-        let mut stack_nodes = Vec::from_iter(stacks.old_of_new.iter().map(|old| source.function_node(*old)));
+        let mut stack_nodes: Vec<_> = stacks.old_of_new.iter().map(|old| source.function_node(*old)).collect();
         let mut nodes_used = vec![false; source.function_node_count() as usize];
-        stack_nodes.iter().for_each(|node| nodes_used[*node as usize] = true);
+        for node in &stack_nodes {
+            nodes_used[*node as usize] = true;
+        }
         let nodes = Preorder::new(&nodes_used, |node| source.function_node_parent(node));
-        stack_nodes.iter_mut().for_each(|node| *node = nodes.new_of_old[*node as usize]);
-        let node_names = Vec::from_iter(nodes.old_of_new[1..].iter().map(|old| source.function_node_name(*old)));
+        for node in &mut stack_nodes {
+            *node = nodes.new_of_old[*node as usize];
+        }
+        let node_names: Vec<_> = nodes.old_of_new[1..].iter().map(|old| source.function_node_name(*old)).collect();
         let (stack_locations, location_order) = renumber_locations(source, &stacks);
         let functions = Functions::new(source, &location_order, &node_names);
         Self { source, stacks, stack_locations, stack_nodes, nodes, node_names, location_order, functions }
@@ -186,13 +190,15 @@ fn renumber_locations(source: &dyn SymbolSource, stacks: &Preorder) -> (Vec<u32>
 
 /// Returns the columns of `frames` that describe a mapping. `ids` has the mapping of each row, and consecutive rows mostly share it.
 fn mapping_columns(source: &dyn SymbolSource, ids: &[u32]) -> Vec<Column> {
-    let runs = Vec::from_iter(ids.chunk_by(u32::eq).map(|run| (source.mapping(run[0]), run.len())));
+    let runs: Vec<_> = ids.chunk_by(u32::eq).map(|run| (source.mapping(run[0]), run.len())).collect();
     let mappings = || runs.iter().flat_map(|(mapping, rows)| std::iter::repeat_n(mapping, *rows));
     let number = |field: fn(&MappingView<'_>) -> u64| values(UInt64Array::from_iter_values(mappings().map(field)));
     let text = |field: for<'a> fn(&MappingView<'a>) -> &'a str| {
         let bytes = runs.iter().map(|(mapping, rows)| field(mapping).len() * rows).sum();
         let mut column = StringBuilder::with_capacity(ids.len(), bytes);
-        mappings().for_each(|mapping| column.append_value(field(mapping)));
+        for mapping in mappings() {
+            column.append_value(field(mapping));
+        }
         values(column.finish())
     };
     vec![
@@ -218,10 +224,14 @@ impl<'a> Functions<'a> {
         let key = |view: &FunctionView<'a>| (view.name, view.system_name, view.filename, view.start_line);
         let mut used_functions = NewIds::default();
         let lines = locations.iter().flat_map(|location| source.location(*location).lines);
-        lines.for_each(|line| used_functions.set(line.function, 0));
-        let mut rows = Vec::from_iter(used_functions.old_ids().map(|old| (source.function(old), Some(old))));
+        for line in lines {
+            used_functions.set(line.function, 0);
+        }
+        let mut rows: Vec<_> = used_functions.old_ids().map(|old| (source.function(old), Some(old))).collect();
         let mut is_used = vec![false; source.name_count() as usize];
-        node_names.iter().for_each(|name| is_used[*name as usize] = true);
+        for name in node_names {
+            is_used[*name as usize] = true;
+        }
         let used_names = || (0..source.name_count()).filter(|name| is_used[*name as usize]);
         let named: HashSet<&str> = rows.iter().map(|(row, _)| row.name).collect();
         // The table `fnstacks` stores each node's name as a reference to a row of `functions`. If no function has a node's name, add a
@@ -241,7 +251,9 @@ impl<'a> Functions<'a> {
             }
         }
         let mut by_name = NewIds::default();
-        used_names().for_each(|name| by_name.set(name, first_rows[source.name(name)]));
+        for name in used_names() {
+            by_name.set(name, first_rows[source.name(name)]);
+        }
         Self { rows: rows.into_iter().map(|(row, _)| row).collect(), new_of_old, by_name }
     }
 }

@@ -24,8 +24,12 @@ fn small_block() -> FinishedBlock {
         // Use so few stacks that rollups save rows and are written.
         let stacks = rows.symbols.stack_count().min(2);
         for series in &mut rows.series {
-            series.stacks.iter_mut().for_each(|stack| *stack %= stacks);
-            series.values.iter_mut().for_each(|value| *value = (value.unsigned_abs() % 1000 + 1) as i64);
+            for stack in &mut series.stacks {
+                *stack %= stacks;
+            }
+            for value in &mut series.values {
+                *value = (value.unsigned_abs() % 1000 + 1) as i64;
+            }
         }
         writer.write_partition(rows).unwrap();
     }

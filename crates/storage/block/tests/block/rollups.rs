@@ -18,7 +18,9 @@ pub(crate) fn with_rollups(rows: Vec<InMemoryPartition>) -> FinishedBlock {
 }
 
 fn finish(mut writer: BlockWriter, rows: Vec<InMemoryPartition>) -> FinishedBlock {
-    rows.into_iter().for_each(|rows| writer.write_partition(rows).unwrap());
+    for rows in rows {
+        writer.write_partition(rows).unwrap();
+    }
     let log_ranges = Vec::new();
     let sources = Vec::new();
     writer.finish(BlockProvenance { ulid: ULID, tenant: tenant(), level: 1, log_ranges, sources }).unwrap()
@@ -63,9 +65,13 @@ fn rows_times(seed: u64, shape: Shape, odd: bool, factor: i64) -> InMemoryPartit
             profile.time_ns += at * 300 * MINUTE / count.max(1);
         }
         if !odd {
-            series.values.iter_mut().for_each(|value| *value = value.unsigned_abs().clamp(1, 1 << 40) as i64);
+            for value in &mut series.values {
+                *value = value.unsigned_abs().clamp(1, 1 << 40) as i64;
+            }
             if factor > 1 {
-                series.values.iter_mut().for_each(|value| *value = (*value % 2 + 1).wrapping_mul(factor));
+                for value in &mut series.values {
+                    *value = (*value % 2 + 1).wrapping_mul(factor);
+                }
             }
         }
     }
@@ -146,7 +152,9 @@ async fn days_are_read_from_long_rollups_with_the_same_sums() {
     let over_two_days = || {
         let mut rows = rows(7, Shape { series: 2, profiles: 1200, samples: 20, spans: false }, false);
         for series in &mut rows.series {
-            (0..).zip(&mut series.profiles).for_each(|(at, profile)| profile.time_ns = at * HOUR / 25);
+            for (at, profile) in (0..).zip(&mut series.profiles) {
+                profile.time_ns = at * HOUR / 25;
+            }
         }
         vec![rows]
     };

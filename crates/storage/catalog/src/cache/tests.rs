@@ -102,7 +102,9 @@ fn a_scan_leaves_the_tenants_in_use_and_a_new_set_replaces_them() {
 fn idle_tenants_give_way_to_any_newcomer() {
     let mut cache = cache_of_tenants(10);
     visit(&mut cache, 0..10);
-    (10..20).for_each(|number| cache.put(&tenant(number), confirmed(state(1, 1), 2 * IDLE)));
+    for number in 10..20 {
+        cache.put(&tenant(number), confirmed(state(1, 1), 2 * IDLE));
+    }
     assert!((10..20).all(|number| cache.get(&tenant(number)).is_some()));
 }
 

@@ -42,7 +42,7 @@ fn check_after(erasures: &StoredDeletes, live: &[&str], unlisted: &[&str], expec
     let blocks = |texts: &[&str]| texts.iter().map(|text| block(text)).collect::<Vec<_>>();
     let selected = select(&blocks(live), &blocks(unlisted), erasures);
     let numbers: BTreeSet<u64> = selected.iter().map(|meta| meta.ulid.timestamp_ms()).collect();
-    assert_eq!(Vec::from_iter(numbers), expected);
+    assert_eq!(numbers.into_iter().collect::<Vec<_>>(), expected);
 }
 
 #[track_caller]

@@ -103,7 +103,9 @@ mod tests {
         let mut queues = FairQueue::new();
         let loud = tenant("loud");
         let quiet = tenant("quiet");
-        (0..5).for_each(|at| queues.push(&loud, 10, ("loud", at)));
+        for at in 0..5 {
+            queues.push(&loud, 10, ("loud", at));
+        }
         assert_eq!(queues.take(15), [("loud", 0), ("loud", 1)], "alone it has everything");
         queues.push(&quiet, 1, ("quiet", 0));
         queues.push(&quiet, 1, ("quiet", 1));
@@ -119,9 +121,13 @@ mod tests {
         let mut queues = FairQueue::new();
         let old = tenant("old");
         let new = tenant("new");
-        (0..100).for_each(|_| queues.push(&old, 10, "old"));
+        for _ in 0..100 {
+            queues.push(&old, 10, "old");
+        }
         assert_eq!(queues.take(500).len(), 50);
-        (0..100).for_each(|_| queues.push(&new, 10, "new"));
+        for _ in 0..100 {
+            queues.push(&new, 10, "new");
+        }
         let taken = queues.take(200);
         assert_eq!(
             taken.iter().filter(|name| **name == "new").count(),
@@ -135,8 +141,12 @@ mod tests {
         let mut queues = FairQueue::new();
         let large = tenant("large");
         let small = tenant("small");
-        (0..10).for_each(|_| queues.push(&large, 1000, "large"));
-        (0..100).for_each(|_| queues.push(&small, 100, "small"));
+        for _ in 0..10 {
+            queues.push(&large, 1000, "large");
+        }
+        for _ in 0..100 {
+            queues.push(&small, 100, "small");
+        }
         let taken = queues.take(4000);
         assert_eq!(taken.iter().filter(|name| **name == "large").count(), 2, "{taken:?}");
         assert_eq!(taken.iter().filter(|name| **name == "small").count(), 20);

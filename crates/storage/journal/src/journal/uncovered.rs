@@ -76,7 +76,9 @@ mod tests {
         assert!(uncovered.oldest(500).is_empty());
         let oldest = uncovered.oldest(250);
         assert_eq!(oldest, BTreeMap::from([("a".to_owned(), 3), ("b".to_owned(), 2)]));
-        oldest.iter().for_each(|(log, last)| uncovered.cover(log, *last));
+        for (log, last) in &oldest {
+            uncovered.cover(log, *last);
+        }
         assert_eq!(uncovered.bytes(), 200);
     }
 }

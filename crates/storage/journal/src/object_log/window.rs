@@ -63,7 +63,9 @@ mod tests {
     const QUICK: Duration = Duration::from_millis(30);
 
     fn size_after(window: &mut FetchWindow, segments: usize, each: Duration, now_seconds: u64) -> usize {
-        (0..segments).for_each(|_| window.record(each, each, Duration::from_secs(now_seconds)));
+        for _ in 0..segments {
+            window.record(each, each, Duration::from_secs(now_seconds));
+        }
         window.size()
     }
 

@@ -32,7 +32,7 @@ impl Bucket {
         }
         while !deleted.is_empty() {
             let folders: BTreeSet<&str> = deleted.iter().filter_map(|key| Some(key.rsplit_once('/')?.0)).collect();
-            let removals = Vec::from_iter(folders.into_iter().map(|folder| self.remove_folder(folder)));
+            let removals: Vec<_> = folders.into_iter().map(|folder| self.remove_folder(folder)).collect();
             let removed: Vec<_> = stream::iter(removals).buffer_unordered(REQUESTS_IN_FLIGHT_MAX).collect().await;
             deleted = removed.into_iter().flatten().collect();
         }

@@ -128,7 +128,9 @@ impl ObjectDiskCache {
             let now_ms = inner.now_ms();
             let old = inner.pages.iter().filter(|(_, page)| inner.is_expired(page, now_ms));
             let old: Vec<PageId> = old.map(|(id, _)| *id).collect();
-            old.iter().for_each(|id| inner.pages.invalidate(id));
+            for id in &old {
+                inner.pages.invalidate(id);
+            }
             inner.run_maintenance();
         });
         // Ignore the error, which occurs only while the process shuts down.
@@ -156,7 +158,9 @@ impl ObjectDiskCache {
             let requests: Vec<Range<u64>> = missing.iter().map(|page| extent(*page, object_bytes)).collect();
             let fetched = bucket.get_ranges(key, &requests).await?;
             let mut fresh = fetched.iter().cloned();
-            pages.iter_mut().filter(|page| page.is_none()).for_each(|page| *page = fresh.next());
+            for page in pages.iter_mut().filter(|page| page.is_none()) {
+                *page = fresh.next();
+            }
             self.write(object, missing, fetched).await;
         }
         let extents: Vec<Range<u64>> = wanted.iter().map(|page| extent(*page, object_bytes)).collect();
@@ -176,7 +180,9 @@ impl ObjectDiskCache {
     async fn write(&self, object: u128, pages: Vec<u64>, contents: Vec<Bytes>) {
         let inner = Arc::clone(&self.inner);
         let write = move || {
-            pages.into_iter().zip(contents).for_each(|(page, bytes)| inner.write(PageId { object, page }, &bytes));
+            for (page, bytes) in pages.into_iter().zip(contents) {
+                inner.write(PageId { object, page }, &bytes);
+            }
             inner.run_maintenance();
         };
         let _ = spawn_blocking(write).await;
@@ -187,7 +193,9 @@ impl ObjectDiskCache {
         let inner = Arc::clone(&self.inner);
         let object = xxh3_128(key.as_bytes());
         let forget = move || {
-            (0..object_bytes.div_ceil(PAGE_BYTES)).for_each(|page| inner.pages.invalidate(&PageId { object, page }));
+            for page in 0..object_bytes.div_ceil(PAGE_BYTES) {
+                inner.pages.invalidate(&PageId { object, page });
+            }
             inner.run_maintenance();
         };
         let _ = spawn_blocking(forget).await;

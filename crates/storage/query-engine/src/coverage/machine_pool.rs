@@ -48,7 +48,7 @@ impl MachinePool {
 
     /// Returns the pushes of each cell with their total, oldest first, and the members.
     pub(super) fn finish(mut self) -> (Vec<(PushSummary, i64)>, Vec<PoolMember>) {
-        let mut cells = Vec::from_iter(self.cells.into_values());
+        let mut cells: Vec<_> = self.cells.into_values().collect();
         cells.sort_unstable_by_key(|(summary, _)| summary.first_ms);
         PoolMember::sort_and_join(&mut self.members);
         (cells, self.members)

@@ -91,7 +91,9 @@ impl Totals {
         self.runs.sort_by_key(|(process, _)| *process);
         for runs in self.runs.chunk_by(|one, next| one.0 == next.0) {
             pieces.clear();
-            runs.iter().for_each(|(_, run)| pieces.extend_from_slice(&self.pieces[run.clone()]));
+            for (_, run) in runs {
+                pieces.extend_from_slice(&self.pieces[run.clone()]);
+            }
             let (summaries, sums) = summarise(&pieces, self.cell_ms);
             finish(runs[0].0, summaries, sums, Vec::new());
         }
@@ -121,8 +123,8 @@ type Sum = (u32, u32, i64);
 /// Returns the summaries of one process, and the total of each of its pieces.
 fn summarise(pieces: &[Piece], cell_ms: i64) -> (Vec<PushSummary>, Vec<Sum>) {
     // If two pieces begin together, the one that counts the push comes first.
-    let mut order =
-        Vec::from_iter((0_u32..).zip(pieces).map(|(at, it)| (it.summary.first_ms, it.summary.pushes == 0, at)));
+    let mut order: Vec<_> =
+        (0_u32..).zip(pieces).map(|(at, it)| (it.summary.first_ms, it.summary.pushes == 0, at)).collect();
     order.sort_by_key(|(first_ms, is_uncounted, _)| (*first_ms, *is_uncounted));
     let mut summaries = Vec::with_capacity(pieces.iter().filter(|piece| piece.summary.pushes > 0).count());
     let mut sums = Vec::with_capacity(pieces.len());
@@ -145,7 +147,7 @@ fn split_by_group(mut sums: Vec<Sum>, groups: &Groups<'_>) -> Vec<GroupTotals> {
         group: groups.values_of(own[0].0).clone(),
         sums: own.chunk_by(|one, next| one.1 == next.1).map(add_up).collect(),
     };
-    let mut totals = Vec::from_iter(sums.chunk_by(|one, next| one.0 == next.0).map(to_totals));
+    let mut totals: Vec<_> = sums.chunk_by(|one, next| one.0 == next.0).map(to_totals).collect();
     totals.sort_by(|left, right| left.group.cmp(&right.group));
     totals
 }

@@ -189,7 +189,7 @@ impl<'a> FunctionSeriesBuilder<'a> {
         };
         // Many series share a group or a name, so their texts are compared only once.
         let (group_ranks, name_ranks) = (rank(&groups), rank(&names));
-        let mut points = Vec::from_iter(points.into_iter().filter(|(_, points)| !points.is_empty()));
+        let mut points: Vec<_> = points.into_iter().filter(|(_, points)| !points.is_empty()).collect();
         points.sort_unstable_by_key(|((group, function), _)| {
             (group_ranks[*group as usize], name_ranks[*function as usize])
         });
@@ -218,10 +218,12 @@ fn merge_buckets<T: Copy + Default + PartialEq>(points: &mut Points<T>, mut add:
 
 /// Returns the position that each value would have after sorting.
 fn rank<T: Ord>(values: &[T]) -> Vec<usize> {
-    let mut order = Vec::from_iter(0..values.len());
+    let mut order: Vec<_> = (0..values.len()).collect();
     order.sort_unstable_by_key(|at| &values[*at]);
     let mut ranks = vec![0; values.len()];
-    order.into_iter().enumerate().for_each(|(rank, at)| ranks[at] = rank);
+    for (rank, at) in order.into_iter().enumerate() {
+        ranks[at] = rank;
+    }
     ranks
 }
 

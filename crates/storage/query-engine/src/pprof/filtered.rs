@@ -59,9 +59,9 @@ impl FilteredExport<'_> {
                         add_names(&tree, stack, &mut of_names, builder, &mut path);
                     } else {
                         kept_locations(stack, &mut path);
-                        path.iter_mut().for_each(|at| {
-                            *at = translator.location_with(*at, || matcher.lines_kept_by_filter(*at), builder)
-                        });
+                        for at in &mut path {
+                            *at = translator.location_with(*at, || matcher.lines_kept_by_filter(*at), builder);
+                        }
                     }
                     path.extend(&marks);
                     builder.add_sample(&path, sum);

@@ -39,7 +39,9 @@ impl UsedStacks {
 
         let mut places = vec![Place::default(); symbols.stack_count() as usize];
         places[0] = Place { size: 1, end: 1, depth: 0 };
-        values.iter().for_each(|(stack, _)| places[*stack as usize].size = 1);
+        for (stack, _) in &values {
+            places[*stack as usize].size = 1;
+        }
         // A parent has a smaller id than its children.
         for stack in (1..symbols.stack_count()).rev() {
             let size = places[stack as usize].size;
@@ -99,12 +101,14 @@ mod tests {
         table.intern_profile_symbols(&ProfileFrameBuilder::cpu("shop").folded_stacks(folded).build(), &mut stacks);
         let mut sums = vec![0; table.stack_count() as usize];
         sums[0] = 9;
-        stacks.into_iter().zip([1, 2, 0, 3, 4, 5]).for_each(|(stack, sum)| sums[stack as usize] = sum);
+        for (stack, sum) in stacks.into_iter().zip([1, 2, 0, 3, 4, 5]) {
+            sums[stack as usize] = sum;
+        }
         let symbols = table.snapshot();
 
         let used = UsedStacks::new(&symbols, &StackSums::Dense(sums), &CallSite::Everything);
         let name = |node: &Node| symbols.function(symbols.location(node.location).lines[0].function).name;
-        let listed = Vec::from_iter(used.nodes()[1..].iter().map(|node| (node.depth, name(node), node.sum)));
+        let listed: Vec<_> = used.nodes()[1..].iter().map(|node| (node.depth, name(node), node.sum)).collect();
         assert_eq!(listed, [(1, "a", 0), (2, "b", 0), (3, "c", 1), (3, "e", 5), (2, "d", 3), (1, "x", 4), (2, "y", 2)]);
         assert_eq!((used.nodes()[0].sum, used.depth_max(), used.count_frames()), (9, 3, 11));
     }

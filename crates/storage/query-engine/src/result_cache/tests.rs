@@ -114,7 +114,9 @@ fn a_call_trie_counts_once_and_as_long_as_a_value_holds_it() {
     let cache = SharedQueryResultCache::new(1 << 20);
     let query = begin(&cache, "shop");
     let insert = |key: u32, tries| assert!(query.try_insert(&CacheKey::from_inputs(&key), &Arc::new(Value(tries))));
-    (0..2).for_each(|key| insert(key, vec![Arc::clone(&trie)]));
+    for key in 0..2 {
+        insert(key, vec![Arc::clone(&trie)]);
+    }
     assert_eq!(cache.memory_bytes(), 2 * VALUE_BYTES + trie.memory_bytes());
     insert(0, Vec::new());
     assert_eq!(cache.memory_bytes(), 2 * VALUE_BYTES + trie.memory_bytes());

@@ -102,10 +102,10 @@ fn a_query_by_service_pools_the_processes_of_a_machine_in_one_round() {
     };
     let [pool, sdk] = &found.processes[..] else { panic!("{found:?}") };
     assert_eq!((sdk.labels.get("pod"), sdk.members.len(), &sdk.groups[0].sums[..]), (Some("sdk"), 0, &[(0, 16)][..]));
-    assert_eq!(Vec::from_iter(pool.summaries.iter().map(|summary| summary.pushes)), [2, 1]);
+    assert_eq!(pool.summaries.iter().map(|summary| summary.pushes).collect::<Vec<_>>(), [2, 1]);
     assert_eq!(pool.groups[0].sums, [(0, 11), (1, 4)]);
-    let mut members =
-        Vec::from_iter(pool.members.iter().map(|it| (it.summary.first_ms, it.summary.last_ms, it.summary.pushes)));
+    let mut members: Vec<_> =
+        pool.members.iter().map(|it| (it.summary.first_ms, it.summary.last_ms, it.summary.pushes)).collect();
     members.sort_unstable();
     assert_eq!(members, [(10, 70, 2), (20, 20, 1)]);
 }

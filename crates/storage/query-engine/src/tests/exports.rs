@@ -55,7 +55,9 @@ fn export(source: &[TestProfile], filter: &SampleFilter, top_k: Option<&Heaviest
 
 fn sum(parts: impl Iterator<Item = Vec<u8>>) -> PprofBuilder {
     let mut builder = PprofBuilder::new();
-    parts.for_each(|part| builder.merge_encoded(&part).unwrap());
+    for part in parts {
+        builder.merge_encoded(&part).unwrap();
+    }
     builder
 }
 
@@ -64,7 +66,9 @@ fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) 
     let query =
         Query::new(selection("{}", 0, 1000), kind::CallTree { demand: demand.clone() }).with_filter(filter.clone());
     let mut merger = PartialAnswerMerger::new(&query, u64::MAX);
-    sources.iter().for_each(|source| merger.add(ask(source, &query)).unwrap());
+    for source in sources {
+        merger.add(ask(source, &query)).unwrap();
+    }
     match HeaviestCallTreeNodes::search_server_results(
         [*Box::<SumSet>::try_from(merger.finish().unwrap().result).unwrap()],
         max_nodes,

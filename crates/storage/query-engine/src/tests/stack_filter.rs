@@ -105,7 +105,9 @@ proptest! {
     fn flame_graph_table_chart_and_export_have_one_total(pushes in proptest::collection::vec(any_push(), 1..12), stacks in any_stack_filter()) {
         let mut fleet = pushes.concat();
         // Remove empty stacks and values that are not positive, because flame graphs omit them even without a filter.
-        fleet.iter_mut().for_each(|profile| profile.samples.retain(|sample| sample.value > 0 && !sample.stack.is_empty()));
+        for profile in fleet.iter_mut() {
+            profile.samples.retain(|sample| sample.value > 0 && !sample.stack.is_empty());
+        }
         let selection = selection("{}", 0, 2_000);
         let filter = SampleFilter { stacks: Some(stacks), ..SampleFilter::default() };
         let total = |query: Query| -> i64 {

@@ -49,7 +49,9 @@ impl SymbolTable {
         // Select the stacks to copy: those in `stack_values_to_remap`, and their ancestors. Their entries in `ids` are set to `UNKNOWN`, meaning
         // that they still need an id in this table.
         let mut ids = vec![ROOT; source.stack_count() as usize];
-        stack_values_to_remap.iter().for_each(|(stack, _)| ids[*stack as usize] = UNKNOWN);
+        for (stack, _) in stack_values_to_remap.iter() {
+            ids[*stack as usize] = UNKNOWN;
+        }
         for stack in (1..source.stack_count()).rev() {
             ids[source.stack_parent(stack) as usize] |= ids[stack as usize];
         }
@@ -62,7 +64,9 @@ impl SymbolTable {
                 ids[stack as usize] = index.stack_child(rows, ids[source.stack_parent(stack) as usize], location);
             }
         }
-        stack_values_to_remap.iter_mut().for_each(|(stack, _)| *stack = ids[*stack as usize]);
+        for (stack, _) in stack_values_to_remap.iter_mut() {
+            *stack = ids[*stack as usize];
+        }
     }
 }
 

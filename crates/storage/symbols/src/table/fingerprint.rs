@@ -64,13 +64,17 @@ fn of_mapping(mapping: &Mapping, strings: &[u128]) -> u128 {
 /// Computes the fingerprint of each location of a profile.
 fn of_locations(frame: &ProfileFrame) -> Vec<Fingerprint> {
     let strings: Vec<u128> = frame.strings.iter_bytes().map(xxh3_128).collect();
-    let mappings = Vec::from_iter(frame.mappings.iter().map(|mapping| of_mapping(mapping, &strings)));
+    let mappings: Vec<_> = frame.mappings.iter().map(|mapping| of_mapping(mapping, &strings)).collect();
     // The hashes of strings are random already, so a sum with a different factor for each is as good as hashing them again.
-    let functions = Vec::from_iter(frame.functions.iter().map(|function| {
-        let texts = [function.name, function.system_name, function.filename].map(|at| strings[at as usize]);
-        let terms = texts.into_iter().zip(ODD_FACTORS).map(|(text, factor)| text.wrapping_mul(factor));
-        terms.fold(0, u128::wrapping_add) ^ u128::from(function.start_line as u64) << 64
-    }));
+    let functions: Vec<_> = frame
+        .functions
+        .iter()
+        .map(|function| {
+            let texts = [function.name, function.system_name, function.filename].map(|at| strings[at as usize]);
+            let terms = texts.into_iter().zip(ODD_FACTORS).map(|(text, factor)| text.wrapping_mul(factor));
+            terms.fold(0, u128::wrapping_add) ^ u128::from(function.start_line as u64) << 64
+        })
+        .collect();
     let of_location = |location: &Location| {
         let address = u128::from_le_bytes(pair(location.address, location.is_folded.into()));
         let place = (mappings[location.mapping as usize] ^ address).to_le_bytes();
@@ -142,7 +146,9 @@ impl FingerprintIndex {
         if self.used * 4 >= self.slots.len() * 3 {
             let larger = Self { slots: vec![([0; 16], UNKNOWN); (self.slots.len() * 2).max(4)], used: 0 };
             let known = std::mem::replace(self, larger).slots.into_iter().filter(|slot| slot.1 != UNKNOWN);
-            known.for_each(|(print, id)| self.insert(print, id));
+            for (print, id) in known {
+                self.insert(print, id);
+            }
         }
         let at = self.find_slot(print);
         self.used += usize::from(self.slots[at].1 == UNKNOWN);
@@ -187,7 +193,7 @@ mod tests {
         let frame = stacks.iter().fold(empty, |frame, stack| frame.add_sample(stack, &[1])).build();
         let prints = ProfileFingerprints::of(&frame).stacks;
         // The index finds a slot by the lower half.
-        assert_eq!(HashSet::<u64>::from_iter(prints.into_iter().map(hash)).len(), stacks.len());
+        assert_eq!(prints.into_iter().map(hash).collect::<HashSet<u64>>().len(), stacks.len());
     }
 
     #[test]

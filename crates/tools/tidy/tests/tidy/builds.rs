@@ -22,7 +22,7 @@ fn tests_turn_on_no_feature_that_the_server_lacks() {
     let server = list_crates_with_features(&["--package", "flamelake", "--edges", "normal,no-proc-macro"]);
     let tests = list_crates_with_features(&["--workspace", "--edges", "normal,dev,no-proc-macro"]);
     assert!(server.len() > 100, "{server:#?}");
-    let compiled_twice = Vec::from_iter(server.difference(&tests));
+    let compiled_twice: Vec<_> = server.difference(&tests).collect();
     assert!(
         compiled_twice.is_empty(),
         "give the server the features that tests use in these crates: {compiled_twice:#?}"

@@ -6,7 +6,9 @@ use crate::tree::Tree;
 
 fn tree(stacks: &[(&str, i64)]) -> Tree {
     let mut tree = Tree::default();
-    stacks.iter().for_each(|(stack, value)| tree.add(stack.split(';'), *value));
+    for (stack, value) in stacks {
+        tree.add(stack.split(';'), *value);
+    }
     tree
 }
 

@@ -25,7 +25,7 @@ pub struct RowsBuilder {
 impl RowsBuilder {
     /// Ends the current run, so that the next name may be any.
     pub fn start_run(&mut self) {
-        let mut list = Vec::from_iter(self.run_start as u32..self.rows.len() as u32);
+        let mut list: Vec<_> = (self.run_start as u32..self.rows.len() as u32).collect();
         while let Some(earlier) = self.lists.pop_if(|earlier| earlier.len() <= 2 * list.len()) {
             list = self.merge_lists(&earlier, &list);
         }

@@ -219,7 +219,9 @@ impl PackedRows {
                 }
             }
         }
-        left.or(right).into_iter().for_each(|row| all.push(row));
+        if let Some(row) = left.or(right) {
+            all.push(row);
+        }
         all.copy_rows(&mut left_bytes, 0);
         all.copy_rows(&mut right_bytes, 0);
         all.bytes.shrink_to_fit();
@@ -303,7 +305,9 @@ mod tests {
 
     fn list<'a>(rows: impl Iterator<Item = (&'a str, SelfAndTotalPair)>) -> UnpackedRows {
         let mut table = UnpackedRows::default();
-        rows.for_each(|(name, sums)| table.push(name, sums));
+        for (name, sums) in rows {
+            table.push(name, sums);
+        }
         table
     }
 

@@ -72,7 +72,7 @@ impl CallTrie {
     ) -> Option<Self> {
         let edges = (0..u32::try_from(parents.len()).ok()?).zip(parents).skip(1);
         let jumps = edges.filter(|(node, parent)| *parent != node - 1).map(|(node, parent)| Jump { node, parent });
-        let jumps = Vec::from_iter(jumps);
+        let jumps: Vec<_> = jumps.into_iter().collect();
         let names = NameList::new(concatenated_names, name_end_offsets);
         is_preorder(&jumps).then(|| Self::new(&jumps, NodeNames::new(node_name_ids, names.len()), names))
     }

@@ -175,7 +175,9 @@ impl CallPathInterner {
             let trie = &**tree.trie();
             let first = values.len();
             values.reserve(tree.value_count());
-            tree.node_values().for_each(|value| values.push(value));
+            for value in tree.node_values() {
+                values.push(value);
+            }
             let id = tree.is_shared().then(|| trie.id());
             let kept = id.and_then(|id| self.take_known_ids(id));
             let mut known = kept.unwrap_or_else(|| KnownIds::new(trie.node_count(), trie.name_count()));
@@ -190,7 +192,7 @@ impl CallPathInterner {
     /// Like [`intern_trees`](Self::intern_trees), for one merged tree.
     pub fn intern_tree(&mut self, tree: &Tree) -> Vec<(CallPathId, i64)> {
         let nodes = (1..).zip(tree.iter_with_name_ids()).map(|(node, (.., value))| (node, value));
-        let mut values = Vec::from_iter(nodes.filter(|(_, value)| *value != 0));
+        let mut values: Vec<_> = nodes.filter(|(_, value)| *value != 0).collect();
         self.replace_by_paths(tree, &mut KnownIds::new(tree.len() + 1, tree.names().len()), &mut values);
         values
     }
@@ -237,7 +239,7 @@ impl CallPathInterner {
     /// Replaces each node of `input` in `values` by the id of its path.
     fn replace_by_paths(&mut self, input: &impl InputPaths, known: &mut KnownIds, values: &mut [(NodeId, i64)]) {
         // Most of these lookups miss the CPU's cache. A loop of their own lets the CPU overlap them.
-        let found = Vec::from_iter(values.iter().map(|(node, _)| known.nodes[*node as usize]));
+        let found: Vec<_> = values.iter().map(|(node, _)| known.nodes[*node as usize]).collect();
         let mut unknown = UnknownCalls::default();
         for ((node, _), found) in values.iter_mut().zip(found) {
             *node = if found == ROOT_PATH { self.intern_node(input, known, *node, &mut unknown) } else { found };

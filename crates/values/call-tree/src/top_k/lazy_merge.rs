@@ -134,7 +134,7 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
         }
         sources.extend(listed.map(|tree| Source { tree, side: None, names: Vec::new() }));
         let lasting_names = |source: &Source<'a>| source.tree.is_shared().then(|| source.tree.trie().names());
-        let base = find_base_lists(&Vec::from_iter(sources.iter().map(lasting_names)));
+        let base = find_base_lists(&sources.iter().map(lasting_names).collect::<Vec<_>>());
         let origin = |(source, at): (&Source<'_>, u32)| Origin {
             source: at,
             branch: source.tree.root(),

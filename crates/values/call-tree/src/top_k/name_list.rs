@@ -93,7 +93,7 @@ impl NameList {
     /// Finds the ids of names, and leaves out those that the list lacks. One pass over the tags is faster than a binary search for each
     /// name, whose steps would miss the CPU's cache one after the other.
     pub(super) fn find_all<'a>(&self, names: impl Iterator<Item = &'a str>) -> impl Iterator<Item = (&'a str, u32)> {
-        let wanted = Vec::from_iter(names.map(|name| (name, hash_to_tag(name.as_bytes()))));
+        let wanted: Vec<_> = names.map(|name| (name, hash_to_tag(name.as_bytes()))).collect();
         let candidates =
             if wanted.is_empty() { Vec::new() } else { self.list_tagged(wanted.iter().map(|(_, tag)| *tag)) };
         wanted.into_iter().filter_map(move |(name, tag)| {
@@ -106,10 +106,12 @@ impl NameList {
     /// Lists the tag and the id of each name that has one of these tags, in ascending order.
     fn list_tagged(&self, wanted: impl Iterator<Item = u16>) -> Vec<(u16, u32)> {
         let mut bits = [0_u64; 1 << 10];
-        wanted.for_each(|tag| bits[usize::from(tag / 64)] |= 1 << (tag % 64));
+        for tag in wanted {
+            bits[usize::from(tag / 64)] |= 1 << (tag % 64);
+        }
         let is_wanted = |tag: u16| bits[usize::from(tag / 64)] >> (tag % 64) & 1 == 1;
         let tags = self.tags.get_or_init(|| (0..self.len() as u32).map(|id| hash_to_tag(self.bytes(id))).collect());
-        let mut tagged = Vec::from_iter(tags.iter().copied().zip(0..).filter(|(tag, _)| is_wanted(*tag)));
+        let mut tagged: Vec<_> = tags.iter().copied().zip(0..).filter(|(tag, _)| is_wanted(*tag)).collect();
         // Prefetch these names, which the caller compares next.
         let last_bytes = tagged.iter().filter_map(|(_, id)| self.bytes(*id).last());
         std::hint::black_box(last_bytes.fold(0, |all, byte| all ^ byte));
@@ -129,7 +131,7 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn names_are_found(names in proptest::collection::hash_set("[a-d]{0,3}", 0..60), wanted in proptest::collection::btree_set("[a-d]{0,3}", 0..20)) {
-            let names = Vec::from_iter(names.iter().map(String::as_str));
+            let names = names.iter().map(String::as_str).collect::<Vec<_>>();
             let wanted = || wanted.iter().map(String::as_str);
             let expected = wanted().filter_map(|name| Some((name, names.iter().position(|it| *it == name)? as u32)));
             assert!(NameList::from_names(&names).find_all(wanted()).eq(expected));
@@ -139,9 +141,9 @@ mod tests {
     #[test]
     fn names_with_the_same_tag_are_told_apart() {
         let names = (0..).map(|at| format!("f{at}"));
-        let alike = Vec::from_iter(names.filter(|name| hash_to_tag(name.as_bytes()) == 0).take(3));
+        let alike: Vec<_> = names.filter(|name| hash_to_tag(name.as_bytes()) == 0).take(3).collect();
         let list = NameList::from_names(&[alike[1].as_str(), alike[0].as_str()]);
         let ids = list.find_all(alike.iter().map(String::as_str)).map(|(_, id)| id);
-        assert_eq!(Vec::from_iter(ids), [1, 0]);
+        assert_eq!(ids.into_iter().collect::<Vec<_>>(), [1, 0]);
     }
 }

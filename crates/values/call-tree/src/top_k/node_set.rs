@@ -26,7 +26,9 @@ impl NodeSet {
         let mut shared_words: Arc<[Word]> = std::iter::repeat_n(Word::default(), node_count.div_ceil(32)).collect();
         let words = Arc::make_mut(&mut shared_words);
         let mut len = 0;
-        nodes.for_each(|node| words[node as usize / 32].bits |= 1 << (node % 32));
+        for node in nodes {
+            words[node as usize / 32].bits |= 1 << (node % 32);
+        }
         for word in words {
             word.before = len;
             len += word.bits.count_ones();
@@ -101,7 +103,7 @@ mod tests {
         #[test]
         fn it_answers_like_a_sorted_set(nodes in prop::collection::vec(0..200_u32, 0..40), last in 0..300_u32) {
             let set = NodeSet::from_nodes(nodes.iter().copied(), 200);
-            let model = BTreeSet::from_iter(nodes);
+            let model = nodes.into_iter().collect::<BTreeSet<_>>();
             prop_assert_eq!(set.len(), model.len());
             prop_assert!(set.iter().eq(model.iter().copied()));
             for node in 0..200 {

@@ -136,7 +136,9 @@ impl PartialTopK {
         let mut top = Self { names: Vec::new(), nodes: Vec::with_capacity(taken.len() + 1), bound };
         let mut is_taken = vec![false; merge.nodes.len()];
         let mut own_names = vec![None; merge.names.len()];
-        taken.iter().for_each(|at| is_taken[*at as usize] = true);
+        for at in taken {
+            is_taken[*at as usize] = true;
+        }
         let below = |at: u32, own: u32| {
             merge.nodes[at as usize].children().filter(|child| is_taken[*child as usize]).map(move |child| (child, own))
         };
@@ -243,7 +245,9 @@ impl SumSet {
             return SentSums::Top(top);
         }
         let mut whole = Tree::new();
-        trees.into_iter().flatten().for_each(|tree| tree.merge_into(&mut whole));
+        for tree in trees.into_iter().flatten() {
+            tree.merge_into(&mut whole);
+        }
         SentSums::Whole(whole)
     }
 }

@@ -38,9 +38,13 @@ impl Queue {
             let at = self.buckets.iter().position(|bucket| !bucket.is_empty())?;
             self.top = self.buckets[at].iter().map(|(weight, _)| *weight).max().filter(|top| *top >= weight_min)?;
             let mut nodes = std::mem::take(&mut self.buckets[at]);
-            nodes.drain(..).for_each(|(weight, node)| self.push(weight, node));
+            for (weight, node) in nodes.drain(..) {
+                self.push(weight, node);
+            }
             self.buckets[at] = nodes;
-            self.buckets[0].iter().for_each(|(_, node)| announce(*node));
+            for (_, node) in &self.buckets[0] {
+                announce(*node);
+            }
         }
         if self.top >= weight_min { self.buckets[0].pop() } else { None }
     }

@@ -43,7 +43,9 @@ impl<const SIDES: usize> ShownNodes<SIDES> {
     pub(super) fn paths(&self) -> Tree {
         let mut links: Vec<_> = self.nodes.iter().map(|node| (ROOT_NODE, node.name)).collect();
         for (parent, node) in (0..).zip(&self.nodes) {
-            node.children.clone().for_each(|child| links[child as usize].0 = parent);
+            for child in node.children.clone() {
+                links[child as usize].0 = parent;
+            }
         }
         Tree::from_paths(&links[1..], self.names.len(), |name| self.names.text(name))
     }

@@ -31,7 +31,9 @@ enum Link {
 
 fn tree<'a>(stacks: impl IntoIterator<Item = &'a Stack>) -> Tree {
     let mut tree = Tree::new();
-    stacks.into_iter().for_each(|(path, value, _)| tree.add(path.iter().map(|name| NAMES[*name]), *value));
+    for (path, value, _) in stacks {
+        tree.add(path.iter().map(|name| NAMES[*name]), *value);
+    }
     tree
 }
 
@@ -40,7 +42,9 @@ fn tree<'a>(stacks: impl IntoIterator<Item = &'a Stack>) -> Tree {
 fn on_shared_trie(source: &Tree, is_sparse: bool) -> TrieSum {
     let mut all = source.clone();
     let paths = if is_sparse { 5_usize.pow(5) } else { 7 };
-    (0..paths).for_each(|number| all.add((0..5).map(|digit| NAMES[number / 5_usize.pow(digit) % 5]), 0));
+    for number in 0..paths {
+        all.add((0..5).map(|digit| NAMES[number / 5_usize.pow(digit) % 5]), 0);
+    }
     let mut nodes: Vec<(u32, i64)> = (1..).zip(all.iter().map(|(_, _, value)| value)).collect();
     let trie = CallTrie::from_tree_subset(
         &mut nodes,
@@ -108,7 +112,9 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &TopKDemand) -> (SumSet, usize)
         match link {
             Link::InMemory => all.append(sum_set, usize::MAX),
             Link::Detached => {
-                sum_set.trees.iter_mut().for_each(TrieSum::detach);
+                for tree in sum_set.trees.iter_mut() {
+                    tree.detach();
+                }
                 all.append(sum_set, usize::MAX);
             }
             Link::Shrunk => {
@@ -128,11 +134,17 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &TopKDemand) -> (SumSet, usize)
                 }
                 SentSums::Trees(trees, _) => {
                     sent += trees.iter().map(TrieSum::len).sum::<usize>();
-                    trees.iter().for_each(|tree| all.add(receive(tree)));
+                    for tree in &trees {
+                        all.add(receive(tree));
+                    }
                 }
                 SentSums::Whole(whole) => all.add_merged_tree(whole),
             },
-            Link::OldRelease => sources.into_iter().for_each(|source| all.add_merged_tree(source)),
+            Link::OldRelease => {
+                for source in sources {
+                    all.add_merged_tree(source);
+                }
+            }
         }
     }
     (all, sent)
@@ -227,7 +239,9 @@ proptest! {
         let mut model = BTreeMap::<&str, [i64; 2]>::new();
         for (path, value, _) in &stacks {
             model.entry(NAMES[path[path.len() - 1]]).or_default()[0] += value;
-            BTreeSet::from_iter(path).into_iter().for_each(|name| model.entry(NAMES[*name]).or_default()[1] += value);
+            for name in path.iter().collect::<BTreeSet<_>>() {
+                model.entry(NAMES[*name]).or_default()[1] += value;
+            }
         }
         let source = match layout {
             0 => TrieSum::from(&tree(&stacks)),
@@ -235,7 +249,7 @@ proptest! {
             _ => on_shared_trie(&tree(&stacks), false),
         };
         let sums = source.fold_rows(&FunctionSelector::All);
-        prop_assert_eq!(Vec::from_iter(sums.iter()), Vec::from_iter(model));
+        prop_assert_eq!(sums.iter().collect::<Vec<_>>(), model.into_iter().collect::<Vec<_>>());
         let mut doubled = source.clone();
         doubled.multiply(2);
         let expected = sums.iter().map(|(name, sums)| (name, sums.map(|sum| 2 * sum)));
@@ -261,7 +275,7 @@ proptest! {
                 found.add(path.into_iter().rev(), value);
             }
             prop_assert_eq!(&found, &tree(stacks));
-            let names = Vec::from_iter((0..common.names().len() as u32).map(|name| renamed.intern_name(common.names().get(name))));
+            let names = (0..common.names().len() as u32).map(|name| renamed.intern_name(common.names().get(name))).collect::<Vec<_>>();
             renamed.add_renamed(&common, &names, &mut ids);
             common.forget_unused_tries();
             prop_assert_eq!((renamed.count_calls(), ids.len()), (common.count_calls(), common.list_in_preorder().len() + 1));
@@ -404,9 +418,11 @@ fn a_full_tree_set_gives_up_shared_tries_and_then_merges_only_the_excess() {
     let sparse = on_shared_trie(&tree(&[(vec![0, 1, 2], 5, 0)]), true);
     let fill = |tree: &TrieSum, bytes_max: usize| {
         let mut sum_set = SumSet::new(TopKDemand::for_first_round(10));
-        (0..3).for_each(|_| sum_set.add_or_merge(tree.clone(), bytes_max));
+        for _ in 0..3 {
+            sum_set.add_or_merge(tree.clone(), bytes_max);
+        }
         assert!(sum_set.bytes <= bytes_max && sum_set.total_sample_value() == 15);
-        (Vec::from_iter(sum_set.trees.iter().map(TrieSum::len)), sum_set.merged.total())
+        (sum_set.trees.iter().map(TrieSum::len).collect::<Vec<_>>(), sum_set.merged.total())
     };
     let detached_bytes = sparse.copy_paths().own_bytes();
     assert_eq!(fill(&sparse, 3 * sparse.own_bytes()), (vec![sparse.len(); 3], 0));
@@ -424,10 +440,12 @@ fn a_full_tree_set_gives_up_shared_tries_and_then_merges_only_the_excess() {
 #[test]
 fn a_few_named_functions_are_found_among_many() {
     let mut wide = Tree::new();
-    (0..100).for_each(|name| wide.add(["main", name.to_string().as_str()], name));
+    for name in 0..100 {
+        wide.add(["main", name.to_string().as_str()], name);
+    }
     let wanted = FunctionSelector::Names(["7", "main", "0", "absent"].map(str::to_owned).into());
     let sums = TrieSum::from(&wide).fold_rows(&wanted);
-    assert_eq!(Vec::from_iter(sums.iter()), [("7", [7, 7]), ("main", [0, 4950])]);
+    assert_eq!(sums.iter().collect::<Vec<_>>(), [("7", [7, 7]), ("main", [0, 4950])]);
 }
 
 #[test]
@@ -459,7 +477,9 @@ fn a_part_that_ties_make_nearly_whole_is_sent_whole() {
 fn a_call_trie_with_many_names_survives_its_encoding() {
     for count in [1 << 16, (1 << 16) + 1] {
         let mut wide = Tree::new();
-        (0..count).for_each(|name| wide.add([name.to_string().as_str()], name + 1));
+        for name in 0..count {
+            wide.add([name.to_string().as_str()], name + 1);
+        }
         let mut received = Tree::new();
         receive(&TrieSum::from(&wide)).merge_into(&mut received);
         assert!(received == wide, "{count} names");
@@ -474,9 +494,11 @@ fn whole_trees_are_sent_if_they_fit_and_are_merged_only_if_all_nodes_are_demande
     let sizes = |tree: &TrieSum, demand: TopKDemand, bytes_max: usize, known: KnownTries| {
         let whole = Some(WholeSums { bytes_max, known: Arc::new(known) });
         let mut sum_set = SumSet::new(TopKDemand { whole, ..demand });
-        (0..3).for_each(|_| sum_set.add(tree.clone()));
+        for _ in 0..3 {
+            sum_set.add(tree.clone());
+        }
         let SentSums::Trees(trees, _) = sum_set.into_response() else { return None };
-        Some(Vec::from_iter(trees.iter().map(TrieSum::len)))
+        Some(trees.iter().map(TrieSum::len).collect::<Vec<_>>())
     };
     let unknown = KnownTries::default;
     for max_nodes in [1, 1000] {

@@ -256,10 +256,10 @@ impl TrieSum {
     /// value of a hidden function goes to its nearest caller that is shown.
     pub fn sum_functions_except(&self, is_hidden: impl Fn(&str) -> bool) -> RowsOfTrie {
         let trie = &*self.trie;
-        let is_hidden = Vec::from_iter((0..trie.name_count() as NameId).map(|name| is_hidden(trie.name_text(name))));
+        let is_hidden: Vec<_> = (0..trie.name_count() as NameId).map(|name| is_hidden(trie.name_text(name))).collect();
         let keep_total = |(&[_, total], is_hidden): (&SelfAndTotalPair, &bool)| [0, if *is_hidden { 0 } else { total }];
         let mut sums: SumsByName = self.sums_by_name().iter().zip(&is_hidden).map(keep_total).collect();
-        self.node_values().for_each(|(mut node, value)| {
+        for (mut node, value) in self.node_values() {
             while node != ROOT_NODE && is_hidden[trie.name_id_of(node) as usize] {
                 node = trie.parent_of(node);
             }
@@ -267,7 +267,7 @@ impl TrieSum {
                 let [own, _] = &mut sums[trie.name_id_of(node) as usize];
                 *own = own.wrapping_add(value);
             }
-        });
+        }
         RowsOfTrie { trie: Arc::clone(&self.trie), sums }
     }
 
@@ -278,7 +278,7 @@ impl TrieSum {
 
     fn fold_functions(&self) -> SumsByName {
         let mut fold = SelfAndTotalCalculator::new(&self.trie);
-        let by_name_id = fold.compute_sums(&Vec::from_iter(self.node_values()));
+        let by_name_id = fold.compute_sums(&self.node_values().collect::<Vec<_>>());
         let sums = (0..self.trie.name_count() as u32).map(|name| by_name_id.self_and_total_of(name));
         sums.map(|sum| [sum.self_value, sum.total]).collect()
     }

@@ -87,7 +87,7 @@ impl Eq for KnownTries {}
 
 impl Hash for KnownTries {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        Vec::from_iter(self.hashes()).hash(state);
+        self.hashes().collect::<Vec<_>>().hash(state);
     }
 }
 
@@ -116,7 +116,7 @@ impl WholeSums {
         if bytes <= self.bytes_max && (values <= VALUES_MAX || wants_all) {
             return Some(trees.iter().map(|tree| self.prepare(tree)).collect());
         }
-        wants_all.then(|| Vec::from_iter(merge(trees, usize::MAX)))
+        wants_all.then(|| merge(trees, usize::MAX).into_iter().collect::<Vec<_>>())
     }
 
     /// Returns a tree in the form in which it is sent. Normally it keeps its shared call trie, which the querier can cache for later

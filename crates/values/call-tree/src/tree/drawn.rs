@@ -32,7 +32,9 @@ impl DrawnNodes {
         }
         let parent_slot = |node: u32| slots[tree.nodes[node as usize].parent as usize] as usize;
         let mut starts = vec![0_u32; nodes.len() + 1];
-        nodes[1..].iter().for_each(|node| starts[parent_slot(*node) + 1] += 1);
+        for node in &nodes[1..] {
+            starts[parent_slot(*node) + 1] += 1;
+        }
         for at in 1..starts.len() {
             starts[at] += starts[at - 1];
         }

@@ -4,7 +4,9 @@ use super::*;
 
 fn tree(stacks: &[(&str, i64)]) -> Tree {
     let mut tree = Tree::default();
-    stacks.iter().for_each(|(stack, value)| tree.add(stack.split(';'), *value));
+    for (stack, value) in stacks {
+        tree.add(stack.split(';'), *value);
+    }
     tree
 }
 

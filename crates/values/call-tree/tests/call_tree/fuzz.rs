@@ -7,7 +7,9 @@ use flamelake_testkit::fuzz;
 
 fn tree(folded: &[(&str, i64)]) -> Tree {
     let mut tree = Tree::new();
-    folded.iter().for_each(|(stack, value)| tree.add(stack.split(';'), *value));
+    for (stack, value) in folded {
+        tree.add(stack.split(';'), *value);
+    }
     tree
 }
 

@@ -16,7 +16,9 @@ fn stacks(values: std::ops::Range<i64>) -> impl Strategy<Value = Stacks> {
 
 fn tree(stacks: &Stacks) -> Tree {
     let mut tree = Tree::new();
-    stacks.iter().for_each(|(stack, value)| tree.add(stack.iter().map(String::as_str), *value));
+    for (stack, value) in stacks {
+        tree.add(stack.iter().map(String::as_str), *value);
+    }
     tree
 }
 

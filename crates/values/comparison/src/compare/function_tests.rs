@@ -171,7 +171,9 @@ impl<'a> Noise<'a> {
             tests.tested.push(FunctionTest { estimate, result, p_adjusted: 1.0, lasting_error, has_few_samples });
         }
         correct_p_values(&mut tests.tested, (by != OWN).then(|| table.count_branchings()));
-        tests.tested.iter_mut().for_each(|test| test.p_adjusted = (test.p_adjusted * comparisons).min(1.0));
+        for test in &mut tests.tested {
+            test.p_adjusted = (test.p_adjusted * comparisons).min(1.0);
+        }
         tests
     }
 
@@ -339,5 +341,7 @@ fn correct_p_values(tests: &mut [FunctionTest], branchings: Option<f64>) {
     };
     let weights: Vec<f64> = tests.iter().map(weight).collect();
     let adjusted = adjust_by_holm(&tests.iter().map(|test| test.result.p).collect::<Vec<_>>(), &weights);
-    tests.iter_mut().zip(adjusted).for_each(|(test, p_adjusted)| test.p_adjusted = p_adjusted);
+    for (test, p_adjusted) in tests.iter_mut().zip(adjusted) {
+        test.p_adjusted = p_adjusted;
+    }
 }

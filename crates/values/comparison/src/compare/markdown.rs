@@ -52,7 +52,9 @@ impl Comparison {
         let percent = format_number(self.confidence * 100.0);
         let _ = writeln!(out, "| {title} | Before | After | Relative | Of the total | {percent} % interval | p |");
         out.push_str("|---|---:|---:|---:|---:|---:|---:|\n");
-        changes.iter().for_each(|change| out.push_str(&row(change)));
+        for change in changes {
+            out.push_str(&row(change));
+        }
         out.push('\n');
     }
 

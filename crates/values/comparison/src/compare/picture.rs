@@ -49,7 +49,9 @@ impl Comparison {
         let end = HEAD + ROW * bars.len() as f64;
         let _ =
             writeln!(out, "<line x1=\"{zero:.1}\" y1=\"{HEAD}\" x2=\"{zero:.1}\" y2=\"{end}\" stroke=\"#999999\"/>");
-        (0..).zip(bars).for_each(|(at, change)| draw_bar(&mut out, HEAD + ROW * f64::from(at), change, to_x));
+        for (at, change) in (0..).zip(bars) {
+            draw_bar(&mut out, HEAD + ROW * f64::from(at), change, to_x);
+        }
         write_text(&mut out, [16.0, height - 16.0], GREY, self.format_totals_footer().trim_end());
         out + "</svg>\n"
     }

@@ -142,11 +142,10 @@ impl<'a> Review<'a, '_> {
     }
 
     fn list_regressions(&self, lead: Option<&RegressionVerdict>, blamed: [Vec<Estimate>; 2]) -> Vec<RegressedFunction> {
-        let mut listed = Vec::from_iter(lead.map(|lead| RegressedFunction {
-            function: lead.function.clone(),
-            growth: lead.growth,
-            explanation: None,
-        }));
+        let mut listed: Vec<_> = lead
+            .map(|lead| RegressedFunction { function: lead.function.clone(), growth: lead.growth, explanation: None })
+            .into_iter()
+            .collect();
         // List the functions whose self cost grew before those whose cost including callees grew. The latter are less specific, because
         // they include every caller of a slower function.
         for mut estimates in blamed {
@@ -258,7 +257,7 @@ impl<'a> Review<'a, '_> {
     fn choose_lead(&self, grown: &[Estimate]) -> Option<LeadFunction<'a>> {
         let (contrast, subject) = self.contrast?;
         let matters = |estimate: &&Estimate| estimate.change() >= subject.share_min().max(WORK_NOTED * estimate.before);
-        let suspects = Vec::from_iter(grown.iter().filter(matters).filter_map(|estimate| self.to_suspect(*estimate)));
+        let suspects: Vec<_> = grown.iter().filter(matters).filter_map(|estimate| self.to_suspect(*estimate)).collect();
         // A function that only dispatches requests, such as a main loop, includes the additional cost of its callees. Naming it would not
         // help to find the cause, so prefer a callee that accounts for the growth.
         let is_too_wide = |outer: &SuspectFunction<'_>| {
@@ -345,8 +344,8 @@ impl<'a> Review<'a, '_> {
         let is_unproven = |test: &&FunctionTest| {
             !test.has_few_samples && (has_objection_to_all || test.p_adjusted >= 1.0 - found.confidence)
         };
-        let mut unproven =
-            Vec::from_iter(tests.tested.iter().filter(is_unproven).map(|test| test.estimate).chain(untested));
+        let mut unproven: Vec<_> =
+            tests.tested.iter().filter(is_unproven).map(|test| test.estimate).chain(untested).collect();
         unproven.retain(|estimate| {
             estimate.change() > self.change_min && (has_much_of_it(estimate) || is_reportable(estimate))
         });
@@ -403,7 +402,7 @@ impl<'a> Review<'a, '_> {
     /// is the highest upper end of these intervals.
     pub(super) fn find_ceiling(&self, found: &Comparison) -> Option<CostGrowthUpperBound> {
         let reach = |test: &FunctionTest| test.result.difference + 2.0 * test.result.error;
-        let mut tests = Vec::from_iter(&self.tests[TOTAL].tested);
+        let mut tests: Vec<_> = self.tests[TOTAL].tested.iter().collect();
         tests.sort_by(|left, right| reach(right).total_cmp(&reach(left)));
         // Skip functions whose growth is significant but is not a regression, for example because their cost only moved. More profiles
         // would never lower their upper bound, so a CI check would stay undecided forever.

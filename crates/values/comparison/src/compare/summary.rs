@@ -68,7 +68,7 @@ impl Comparison {
                 _ => {
                     let totals = format!("Total {} before, {} after.", self.baseline.text, self.candidate.text);
                     let suspicion = self.suspicion.iter().map(|it| self.state_suspicion(it, &escape_for_output));
-                    Vec::from_iter([totals].into_iter().chain(suspicion)).join(" ")
+                    [totals].into_iter().chain(suspicion).collect::<Vec<_>>().join(" ")
                 }
             };
         };

@@ -131,7 +131,9 @@ impl ComparisonTable {
     ) -> Self {
         let mut sides = trees_and_weights.map(|trees| SideValues::from_trees(&mut paths.stored, trees));
         // The candidate has added paths that the baseline lacks.
-        sides.iter_mut().for_each(|side| side.sums.resize(paths.stored.count_paths(), 0));
+        for side in &mut sides {
+            side.sums.resize(paths.stored.count_paths(), 0);
+        }
         let sums = sides.each_ref().map(|side| &side.sums[..]);
 
         paths.set_anonymous(match_anonymous(&paths.stored, sums));
@@ -144,7 +146,7 @@ impl ComparisonTable {
         let (numbers, names) = FunctionNumbers::new(&mut paths, sums);
         let replacements = Replacements::find(&call_paths, columns.each_ref(), are_waits);
         let numbered = NumberedPaths { paths: &paths, call_paths: &call_paths, places: &places, numbers: &numbers };
-        let all = Vec::from_iter(0..numbers.count());
+        let all: Vec<_> = (0..numbers.count()).collect();
         let trie = FunctionTrie::new(numbered, &replacements, &all);
         // For the t-tests, the samples of a renamed or replaced function count as its caller's. But the result must show each function's
         // real share of the cost. Those shares therefore come from a second trie, built as if no function had been replaced.
@@ -166,7 +168,9 @@ impl ComparisonTable {
             own_code: ApplicationFunctions::default(),
             has_used_own_code: Cell::new(false),
         };
-        (0..2).for_each(|side| table.fill_function_costs(side, exact.as_ref()));
+        for side in 0..2 {
+            table.fill_function_costs(side, exact.as_ref());
+        }
         table.choose_tested_functions();
         table
     }
@@ -253,7 +257,7 @@ impl ComparisonTable {
         // Shares are rounded, so that an error of floating-point numbers does not decide a tie.
         let sizes = self.functions.iter().map(|function| (largest_share(function) * 1e12).ceil() as i64);
         let with_cost = sizes.enumerate().filter(|(_, size)| *size > 0);
-        let mut ranked = Vec::from_iter(with_cost.map(|(at, size)| (Reverse(size), at)));
+        let mut ranked: Vec<_> = with_cost.map(|(at, size)| (Reverse(size), at)).collect();
         let found = ranked.len();
         if limit < found {
             ranked.select_nth_unstable(limit);

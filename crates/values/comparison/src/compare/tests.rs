@@ -57,7 +57,7 @@ impl SyntheticService {
     }
 
     fn run(self, random: &mut StdRng) -> SimulatedFleet {
-        let names = Vec::from_iter((0..FUNCTIONS).map(|number| format!("f{number:02}")));
+        let names: Vec<_> = (0..FUNCTIONS).map(|number| format!("f{number:02}")).collect();
         let mut load = 0.0;
         let cost = |_, _, number: usize| {
             if number == 0 {
@@ -221,7 +221,9 @@ fn what_has_too_few_profiles_is_not_judged() {
     assert_eq!((found.tested, found.changed_count, found.unjudged_count), (0, 0, FUNCTIONS));
     assert_eq!(found.unjudged[0].reason, "the baseline has 4 profiles, and a test needs 5");
     let mut rare = STEADY.run(&mut random);
-    rare.costs[0][4..].iter_mut().for_each(|profile| profile[3] = 0.0);
+    for profile in &mut rare.costs[0][4..] {
+        profile[3] = 0.0;
+    }
     let rare_alone = compare(&rare, &rare, &OPTIONS);
     let reason = "it has cost at 1 of 29 and 1 of 29 times only, and a test needs 5";
     assert_eq!(rare_alone.unjudged.iter().map(|one| one.reason.as_str()).collect::<Vec<_>>(), [reason]);

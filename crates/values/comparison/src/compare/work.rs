@@ -232,7 +232,7 @@ impl ControlReader<'_> {
         // already include it.
         let relative_totals = |side: usize| {
             let level = |(column, process_ms): (&CostColumn, i64)| column.total() / process_ms.max(1) as f64;
-            let levels = Vec::from_iter(table.columns_of(ComparisonRowScope::Slice(side)).map(level));
+            let levels: Vec<_> = table.columns_of(ComparisonRowScope::Slice(side)).map(level).collect();
             let mean = levels.iter().sum::<f64>() / levels.len() as f64;
             WeightedLevels::from_levels(levels.iter().map(|level| level / mean))
         };
@@ -291,7 +291,9 @@ impl<'a> Work<'a> {
         let mut kind_of_node = vec![0; nodes];
         if !matches!(source, WorkSource::Unknown | WorkSource::CpuTime) {
             for (paths, growth) in reader.measure_kinds() {
-                paths.iter().for_each(|path| kind_of_node[path.clone()].fill(kinds.len()));
+                for path in paths {
+                    kind_of_node[path.clone()].fill(kinds.len());
+                }
                 kinds.push(growth);
             }
         }
@@ -328,7 +330,7 @@ impl<'a> Work<'a> {
     pub(super) fn list_shares(&self) -> Vec<(&KindGrowth, f64)> {
         let before = &self.table.columns[0];
         let background = self.table.call_paths.list_background();
-        let mut shares = Vec::from_iter(self.kinds.iter().map(|kind| (kind, 0.0)));
+        let mut shares: Vec<_> = self.kinds.iter().map(|kind| (kind, 0.0)).collect();
         for (node, kind) in self.kind_of_node.iter().enumerate() {
             let kind = if contains(&background, node) { 0 } else { *kind };
             shares[kind].1 += before.own(node) / before.total();
@@ -382,7 +384,9 @@ impl<'a> Work<'a> {
             && let [Some(all), Some(warm)] =
                 [0, 1].map(|skipped| self.rows(function, by, ComparisonRowScope::Slice, skipped))
         {
-            (0..2).for_each(|side| costs[side] *= warm[side].mean() / all[side].mean().max(f64::MIN_POSITIVE));
+            for side in 0..2 {
+                costs[side] *= warm[side].mean() / all[side].mean().max(f64::MIN_POSITIVE);
+            }
         }
         Estimate { function, before: costs[0], after: costs[1] / growth, growth }
     }

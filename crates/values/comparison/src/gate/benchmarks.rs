@@ -27,9 +27,11 @@ pub(super) struct Benchmark {
 impl Benchmark {
     /// Sorts the runs by the numbers in their paths. Returns whether both builds have the same numbers, so that their runs form pairs.
     pub(super) fn sort_into_pairs(&mut self) -> bool {
-        let number_of = |run: &BenchmarkRun| String::from_iter(run.path.chars().filter(char::is_ascii_digit));
-        self.runs.iter_mut().for_each(|runs| runs.sort_by_cached_key(number_of));
-        let [old, new] = self.runs.each_ref().map(|runs| Vec::from_iter(runs.iter().map(number_of)));
+        let number_of = |run: &BenchmarkRun| run.path.chars().filter(char::is_ascii_digit).collect::<String>();
+        for runs in &mut self.runs {
+            runs.sort_by_cached_key(number_of);
+        }
+        let [old, new] = self.runs.each_ref().map(|runs| runs.iter().map(number_of).collect::<Vec<_>>());
         old == new && old.windows(2).all(|pair| pair[0] != pair[1])
     }
 }
@@ -45,7 +47,7 @@ pub(super) fn drop_stray_files(builds: &mut [Vec<BenchmarkRun>; 2]) -> Vec<Skipp
         return Vec::new();
     }
     let strays = builds.iter_mut().flat_map(|runs| runs.extract_if(.., |run| !has_calls(run)));
-    let paths = BTreeSet::from_iter(strays.map(|run| run.path));
+    let paths: BTreeSet<_> = strays.map(|run| run.path).collect();
     paths
         .into_iter()
         .map(|name| SkippedBenchmark { name, reason: "it has no stacks, unlike the other files" })
@@ -88,7 +90,9 @@ fn choose_naming(builds: &[Vec<BenchmarkRun>; 2]) -> Naming {
 fn finds_repeated_runs(naming: Naming, builds: &[Vec<BenchmarkRun>; 2]) -> bool {
     let mut counts: BTreeMap<String, [usize; 2]> = BTreeMap::new();
     for (side, runs) in builds.iter().enumerate() {
-        runs.iter().for_each(|run| counts.entry(naming(remove_extension(&run.path))).or_default()[side] += 1);
+        for run in runs {
+            counts.entry(naming(remove_extension(&run.path))).or_default()[side] += 1;
+        }
     }
     let repeated: usize = counts.values().flatten().filter(|count| **count > 1).sum();
     repeated * 2 > builds[0].len() + builds[1].len() && counts.values().any(|[old, new]| *old > 1 && *new > 1)
@@ -102,8 +106,8 @@ fn remove_extension(path: &str) -> &str {
 /// Removes the numbers in `path` for which `is_removed` returns true. Its arguments are the index of a number and the
 /// count of numbers in the path.
 fn remove_numbers(path: &str, is_removed: fn(usize, usize) -> bool) -> String {
-    let characters = Vec::from_iter(path.chars());
-    let pieces = Vec::from_iter(characters.chunk_by(|left, right| left.is_ascii_digit() == right.is_ascii_digit()));
+    let characters: Vec<_> = path.chars().collect();
+    let pieces: Vec<_> = characters.chunk_by(|left, right| left.is_ascii_digit() == right.is_ascii_digit()).collect();
     let count = pieces.iter().filter(|piece| piece[0].is_ascii_digit()).count();
     let mut name = String::new();
     let mut position = 0;
@@ -139,7 +143,7 @@ fn list_own_shares(tree: &Tree) -> BTreeMap<String, f64> {
 /// Splits runs whose profiles contain several Go benchmarks into one entry per benchmark. If there is only one benchmark, it keeps the
 /// whole profile, including the cost of garbage collection.
 fn split_go_benchmarks(name: String, runs: [Vec<BenchmarkRun>; 2], sample: f64) -> Vec<Benchmark> {
-    let all = BTreeSet::from_iter(runs.iter().flatten().flat_map(|run| list_benchmarks(&run.whole)));
+    let all: BTreeSet<_> = runs.iter().flatten().flat_map(|run| list_benchmarks(&run.whole)).collect();
     if all.len() < 2 || runs.iter().any(Vec::is_empty) {
         return vec![Benchmark { name, runs, is_mixed: false }];
     }
@@ -162,7 +166,9 @@ fn split_go_benchmarks(name: String, runs: [Vec<BenchmarkRun>; 2], sample: f64) 
     let has_samples = |runs: &Vec<BenchmarkRun>| runs.iter().any(|run| run.whole.total() > 0);
     let mut outside = by_function.remove(OUTSIDE);
     outside.take_if(|sides| !large.is_empty() && !sides.iter().all(has_samples));
-    by_function.values_mut().flatten().filter(|runs| !has_samples(runs)).for_each(Vec::clear);
+    for runs in by_function.values_mut().flatten().filter(|runs| !has_samples(runs)) {
+        runs.clear();
+    }
     let sets_differ = by_function.values().flatten().any(Vec::is_empty);
 
     let qualify = |function: &str| match &*name {

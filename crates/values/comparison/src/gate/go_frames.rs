@@ -25,7 +25,7 @@ fn find_benchmark_in(frame: &str) -> Option<&str> {
 /// Lists the Go benchmark functions in a call tree. A function counts only if Go's test runner calls it, because other languages also have
 /// names that start with `Benchmark`.
 pub(super) fn list_benchmarks(tree: &Tree) -> BTreeSet<&str> {
-    let names = Vec::from_iter(std::iter::once("").chain(tree.iter().map(|(_, name, _)| name)));
+    let names: Vec<_> = std::iter::once("").chain(tree.iter().map(|(_, name, _)| name)).collect();
     let called_by_runner = tree.iter().filter(|(parent, ..)| names[*parent as usize].starts_with("testing.(*B)."));
     called_by_runner.filter_map(|(_, name, _)| find_benchmark_in(name)).collect()
 }
@@ -45,7 +45,7 @@ pub(super) fn split_by_benchmark<'a>(tree: &Tree, benchmarks: &BTreeSet<&'a str>
         nodes.push((parent as usize, name, benchmark));
         if value > 0 {
             let leaf_to_root = std::iter::successors(Some(nodes.len() - 1), |node| Some(nodes[*node].0));
-            let stack = Vec::from_iter(leaf_to_root.take_while(|node| *node > 0).map(|node| nodes[node].1));
+            let stack: Vec<_> = leaf_to_root.take_while(|node| *node > 0).map(|node| nodes[node].1).collect();
             parts.entry(benchmark.unwrap_or(OUTSIDE)).or_insert_with(Tree::new).add(stack.into_iter().rev(), value);
         }
     }
@@ -57,7 +57,7 @@ pub(super) fn split_by_benchmark<'a>(tree: &Tree, benchmarks: &BTreeSet<&'a str>
 pub fn function_regexes_for_benchmarked_modules(runs: &[BenchmarkRun]) -> BTreeSet<String> {
     let benchmarks = runs.iter().flat_map(|run| list_benchmarks(&run.whole));
     let to_pattern = |benchmark: &str| {
-        let parts = Vec::from_iter(package_of(benchmark).trim_end_matches("_test").split('/'));
+        let parts: Vec<_> = package_of(benchmark).trim_end_matches("_test").split('/').collect();
         let length = match parts[0] {
             host if HOSTS_WITH_OWNERS.contains(&host) => 3,
             host if host.contains('.') => 2,

@@ -11,12 +11,12 @@ use super::BenchmarkRun;
 /// Gives each moved function of the old build the name that it has in the new one.
 pub(super) fn rename_moved_packages([old_runs, new_runs]: &mut [Vec<BenchmarkRun>; 2]) {
     let [old_names, new_names] =
-        [&*old_runs, &*new_runs].map(|runs| BTreeSet::from_iter(runs.iter().flat_map(|run| run.whole.names())));
-    let appeared =
-        BTreeMap::from_iter(new_names.difference(&old_names).map(|name| (remove_package_suffixes(name), *name)));
+        [&*old_runs, &*new_runs].map(|runs| runs.iter().flat_map(|run| run.whole.names()).collect::<BTreeSet<_>>());
+    let appeared: BTreeMap<_, _> =
+        new_names.difference(&old_names).map(|name| (remove_package_suffixes(name), *name)).collect();
     let find_move =
         |name: &&str| Some(((*name).to_owned(), (*appeared.get(&remove_package_suffixes(name))?).to_owned()));
-    let moves = BTreeMap::from_iter(old_names.difference(&new_names).filter_map(find_move));
+    let moves: BTreeMap<_, _> = old_names.difference(&new_names).filter_map(find_move).collect();
     if moves.is_empty() {
         return;
     }
@@ -32,7 +32,7 @@ fn remove_package_suffixes(name: &str) -> String {
     let Some(function) = name.strip_prefix(package) else { return name.to_owned() };
     let is_version = |part: &&str| part.strip_prefix('v').is_some_and(|number| number.parse::<u8>().is_ok());
     let parts = package.trim_end_matches("_test").split('/').filter(|part| !is_version(part));
-    Vec::from_iter(parts).join("/") + function
+    parts.into_iter().collect::<Vec<_>>().join("/") + function
 }
 
 fn rename(tree: &Tree, moves: &BTreeMap<String, String>) -> Tree {

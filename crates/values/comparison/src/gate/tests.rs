@@ -27,7 +27,9 @@ fn setup() -> BenchmarkRegressionSettings {
 
 fn to_run(path: &str, stacks: &[(String, i64)]) -> BenchmarkRun {
     let mut whole = Tree::new();
-    stacks.iter().for_each(|(stack, value)| whole.add(stack.split(';'), *value));
+    for (stack, value) in stacks {
+        whole.add(stack.split(';'), *value);
+    }
     BenchmarkRun { path: path.to_owned(), filtered: whole.clone(), whole }
 }
 
@@ -58,7 +60,7 @@ fn write_runs(path: &str, stacks: &[(&str, i64)]) -> Vec<BenchmarkRun> {
     let run = |(number, speed): (usize, i64)| {
         let insert_number = |text: &str| text.replace('#', &number.to_string());
         let scale = |(stack, samples): &(&str, i64)| (insert_number(stack), samples * speed / 100 * SAMPLE);
-        to_run(&insert_number(path), &Vec::from_iter(stacks.iter().map(scale)))
+        to_run(&insert_number(path), &stacks.iter().map(scale).collect::<Vec<_>>())
     };
     SPEEDS.into_iter().enumerate().map(run).collect()
 }
@@ -117,7 +119,7 @@ fn the_chance_of_a_false_alarm_holds_for_all_benchmarks_together() {
         let (old, new) = runs.split_at(runs.len() / 2);
         !list_slower(&compare_benchmark_runs(number_trees(old), number_trees(new), &setup())).is_empty()
     };
-    let alarms = Vec::from_iter((0..rounds).filter(fails));
+    let alarms: Vec<_> = (0..rounds).filter(fails).collect();
     println!("equal builds with many benchmarks: {} of {rounds} fail", alarms.len());
     assert!(alarms.len() as u64 * 20 <= rounds, "false alarms with the seeds {alarms:?}");
 }
@@ -126,11 +128,13 @@ fn the_chance_of_a_false_alarm_holds_for_all_benchmarks_together() {
 fn a_well_known_library_is_own_code_in_its_own_benchmarks() {
     let as_logrus = |build: &str| {
         let mut runs = read_recording(&format!("verdicts/uuid-{build}"));
-        runs.iter_mut().flatten().for_each(|(stack, _)| *stack = stack.replace("google/uuid", "sirupsen/logrus"));
+        for (stack, _) in runs.iter_mut().flatten() {
+            *stack = stack.replace("google/uuid", "sirupsen/logrus");
+        }
         number_files(&runs)
     };
     let builds = ["base", "regexp"].map(as_logrus);
-    let patterns = Vec::from_iter(function_regexes_for_benchmarked_modules(&builds[1]));
+    let patterns: Vec<_> = function_regexes_for_benchmarked_modules(&builds[1]).into_iter().collect();
     assert_eq!(patterns, ["^github[.]com/sirupsen/logrus(_test)?[./]"]);
     let filter = StackFilter::parse(&format_filter_term("as_own", &patterns[0])).unwrap();
     let is_own = |name: &&str| {
@@ -164,7 +168,7 @@ fn benchmarks_are_told_apart_by_folders_and_by_the_names_of_files() {
 fn names_that_say_nothing_are_runs_of_one_benchmark() {
     let lettered = |tax| {
         let rename = |(run, letter): (BenchmarkRun, char)| BenchmarkRun { path: format!("{letter}.pb"), ..run };
-        Vec::from_iter(checkout("", tax).into_iter().zip('a'..='z').map(rename))
+        checkout("", tax).into_iter().zip('a'..='z').map(rename).collect::<Vec<_>>()
     };
     for builds in [[checkout("main-#.pb", 100), checkout("branch-#.pb", 190)], [lettered(100), lettered(190)]] {
         let [old, new] = builds;
@@ -198,7 +202,7 @@ fn a_filter_that_drops_most_of_the_cost_is_in_the_headline() {
     let build = |tax| {
         let kept = write_runs("", &[("main.main;main.log", 17), ("main.main", 13)]);
         let filter = |(run, kept): (BenchmarkRun, BenchmarkRun)| BenchmarkRun { filtered: kept.whole, ..run };
-        Vec::from_iter(checkout("#.pb", tax).into_iter().zip(kept).map(filter))
+        checkout("#.pb", tax).into_iter().zip(kept).map(filter).collect::<Vec<_>>()
     };
     let text = compare_benchmark_runs(build(100), build(175), &BenchmarkRegressionSettings { bound: 0.1, ..setup() })
         .to_markdown();
@@ -231,10 +235,10 @@ fn each_sentence_is_true_by_itself() {
     assert!(text.starts_with("### Flamelake: not slower, but 1 benchmark was not judged\n"), "{text}");
 
     // All old functions became a fifth cheaper. The small new function does not explain that.
-    let steps = Vec::from_iter((0..10).map(|step| format!("main.main;main.step{step}")));
+    let steps: Vec<_> = (0..10).map(|step| format!("main.main;main.step{step}")).collect();
     let build = |samples, added| {
         let stacks = steps.iter().map(|stack| (stack.as_str(), samples)).chain([("main.main;main.added", added)]);
-        write_runs("#.pb", &Vec::from_iter(stacks.filter(|(_, samples)| *samples > 0)))
+        write_runs("#.pb", &stacks.filter(|(_, samples)| *samples > 0).collect::<Vec<_>>())
     };
     let text = compare_benchmark_runs(build(500, 0), build(400, 100), &setup()).to_markdown();
     assert!(text.contains("Total −18 %") && !text.contains("less: `main.added`"), "{text}");
@@ -251,7 +255,7 @@ fn a_few_samples_name_no_culprit() {
             ];
             to_run(&format!("{number}.pb"), &stacks.map(|(stack, samples)| (stack.to_owned(), samples * SAMPLE)))
         };
-        Vec::from_iter((0..8).map(run))
+        (0..8).map(run).collect::<Vec<_>>()
     };
     let report = compare_benchmark_runs(build(0), build(1), &setup());
     let text = report.to_markdown();
@@ -277,7 +281,7 @@ fn write_runs_at(speeds: &[f64]) -> Vec<BenchmarkRun> {
     let run = |(number, speed): (usize, &f64)| {
         let stacks =
             (0..10).map(|step| (format!("main.main;main.step{step}"), (100.0 * speed).round() as i64 * SAMPLE));
-        to_run(&format!("{number}.pb"), &Vec::from_iter(stacks))
+        to_run(&format!("{number}.pb"), &stacks.into_iter().collect::<Vec<_>>())
     };
     speeds.iter().enumerate().map(run).collect()
 }
@@ -301,7 +305,7 @@ fn judge_in_rounds(seed: u64, factor: f64) -> &'static str {
     let mut random = StdRng::seed_from_u64(seed);
     // The sum of three even draws from -1 to 1 has a standard deviation of 1.
     let mut draw = || 1.0 + 0.08 * (0..3).map(|_| random.random_range(-1.0..1.0)).sum::<f64>();
-    let speeds = [1.0, factor].map(|factor| Vec::from_iter((0..10 << (LOOKS_MAX - 1)).map(|_| factor * draw())));
+    let speeds = [1.0, factor].map(|factor| (0..10 << (LOOKS_MAX - 1)).map(|_| factor * draw()).collect::<Vec<_>>());
     let settings = BenchmarkRegressionSettings { other_looks: LOOKS_MAX - 1, ..setup() };
     let judge = |look: usize| {
         let [old, new] = speeds.each_ref().map(|speeds| write_runs_at(&speeds[..10 << look]));

@@ -62,7 +62,7 @@ impl BenchmarkCheckReport {
             vec![format!("Read {} of the old build, and {new} of the new one.", format_count_with_noun(old, "run"))];
         let list = |names: &mut dyn ExactSizeIterator<Item = String>| {
             let more = names.len().saturating_sub(NAMES_MAX);
-            let shown = Vec::from_iter(names.take(NAMES_MAX)).join(", ");
+            let shown = names.take(NAMES_MAX).collect::<Vec<_>>().join(", ");
             if more > 0 { format!("{shown} and {more} more") } else { shown }
         };
         for (build, names) in [("new", &self.added), ("old", &self.removed)] {

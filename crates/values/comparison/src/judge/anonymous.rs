@@ -31,12 +31,14 @@ fn split_position(name: &str) -> Option<(&str, Position)> {
 /// Maps each position of one file to the one that stands for its function. `builds` have the positions of each build, the oldest first.
 /// Positions that cannot be matched are left out.
 fn match_positions(builds: &[BTreeSet<Position>]) -> BTreeMap<Position, Position> {
-    let mut matches = BTreeMap::from_iter(builds.iter().flatten().map(|position| (*position, *position)));
+    let mut matches: BTreeMap<_, _> = builds.iter().flatten().map(|position| (*position, *position)).collect();
     let mut unclear = BTreeSet::new();
     for pair in builds.windows(2) {
         for (old, new) in find_moves(&pair[0], &pair[1], &mut unclear) {
             let [old, new] = [matches[&old], matches[&new]];
-            matches.values_mut().filter(|function| **function == old).for_each(|function| *function = new);
+            for function in matches.values_mut().filter(|function| **function == old) {
+                *function = new;
+            }
         }
     }
     // A later build can put one function where another one was. Both then have the same name, so neither can be followed.
@@ -44,7 +46,7 @@ fn match_positions(builds: &[BTreeSet<Position>]) -> BTreeMap<Position, Position
         let mut functions = BTreeSet::new();
         unclear.extend(build.iter().filter(|position| !functions.insert(matches[*position])));
     }
-    let unclear = BTreeSet::from_iter(unclear.iter().map(|position| matches[position]));
+    let unclear: BTreeSet<_> = unclear.iter().map(|position| matches[position]).collect();
     matches.retain(|_, function| !unclear.contains(function));
     matches
 }
@@ -59,9 +61,9 @@ fn find_moves(
     let mut moves = Vec::new();
     let mut vanished = Vec::new();
     let mut appeared = Vec::new();
-    for column in BTreeSet::from_iter(old.union(new).map(|position| position.column)) {
+    for column in old.union(new).map(|position| position.column).collect::<BTreeSet<_>>() {
         let [mut before, mut after] =
-            [old, new].map(|build| Vec::from_iter(build.iter().copied().filter(|it| it.column == column)));
+            [old, new].map(|build| build.iter().copied().filter(|it| it.column == column).collect::<Vec<_>>());
         if !have_moved_together(&before, &after) {
             before.retain(|position| !new.contains(position));
             after.retain(|position| !old.contains(position));
@@ -83,7 +85,7 @@ fn find_moves(
 /// belong to two functions.
 fn have_moved_together(before: &[Position], after: &[Position]) -> bool {
     let shifts = before.iter().zip(after).map(|(old, new)| i64::from(new.line) - i64::from(old.line));
-    before.len() == after.len() && BTreeSet::from_iter(shifts.filter(|shift| *shift != 0)).len() <= 1
+    before.len() == after.len() && shifts.filter(|shift| *shift != 0).collect::<BTreeSet<_>>().len() <= 1
 }
 
 /// The names of the anonymous functions of one build.
@@ -122,7 +124,8 @@ impl AnonymousFunctions {
                 files.entry(file).or_insert_with(|| vec![BTreeSet::new(); builds.len()])[index].insert(position);
             }
         }
-        let matches = BTreeMap::from_iter(files.into_iter().map(|(file, builds)| (file, match_positions(&builds))));
+        let matches: BTreeMap<_, _> =
+            files.into_iter().map(|(file, builds)| (file, match_positions(&builds))).collect();
         let mut newest_names = BTreeMap::new();
         let mut names = BTreeMap::new();
         for name in builds.iter().rev().flatten() {
@@ -158,7 +161,7 @@ mod tests {
     /// Returns for each line of the builds the line that stands for it, or 0 if it is not told apart. All functions have the same column.
     fn match_lines(builds: &[&[u32]]) -> Vec<u32> {
         let name = |line: &u32| format!("./app.js:(anonymous:L#{line}:C#20):{line}");
-        let names = Vec::from_iter(builds.iter().map(|lines| lines.iter().map(name).collect::<BuildNames>()));
+        let names: Vec<_> = builds.iter().map(|lines| lines.iter().map(name).collect::<BuildNames>()).collect();
         let functions = AnonymousFunctions::match_builds(&names);
         let find = |line: &u32| split_position(&functions.stabilise(&name(line))).map_or(0, |(_, it)| it.line);
         builds.concat().iter().map(find).collect()

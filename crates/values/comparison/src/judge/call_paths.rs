@@ -92,7 +92,9 @@ impl CostColumn {
         let mut sums = Vec::new();
         for Self(column) in columns {
             sums.resize(column.len(), 0.0);
-            sums.iter_mut().zip(column).for_each(|(sum, cost)| *sum += cost);
+            for (sum, cost) in sums.iter_mut().zip(column) {
+                *sum += cost;
+            }
         }
         Self(sums)
     }
@@ -144,7 +146,9 @@ impl CallPaths {
         paths.set_anonymous(anonymous);
         let values = trees.map(|tree| paths.stored.intern_tree(tree)).map(|values| {
             let mut by_path = vec![0; paths.stored.count_paths()];
-            values.into_iter().for_each(|(path, value)| by_path[path as usize] = value);
+            for (path, value) in values {
+                by_path[path as usize] = value;
+            }
             by_path
         });
         Self::from_values(usual_sample, &mut paths, [&values[0], &values[1]])
@@ -156,7 +160,7 @@ impl CallPaths {
         let sums = values.map(|values| values[1..].iter().map(|value| *value.max(&0) as f64).sum::<f64>().max(1.0));
         let scales = sums.map(|sum| WHOLE_WEIGHT / sum.max(sums[0].max(sums[1]).min(FEW_SAMPLES * sample)));
         let weigh = |path: usize| (0..2).map(|side| (values[side][path].max(0) as f64 * scales[side]) as i64).sum();
-        let weights = Vec::from_iter((0..paths.stored.count_paths()).map(weigh));
+        let weights: Vec<_> = (0..paths.stored.count_paths()).map(weigh).collect();
 
         // Names that differ only in details of the build, such as an address, are one function.
         paths.stabilise_names();
@@ -169,7 +173,9 @@ impl CallPaths {
     fn from_weights(sample: f64, paths: &CallPathInterner, names: &NameInterner, weights: Vec<i64>) -> Self {
         let order = paths.list_in_preorder();
         let mut totals = weights;
-        order.iter().rev().for_each(|path| totals[paths.parent_of(*path) as usize] += totals[*path as usize]);
+        for path in order.iter().rev() {
+            totals[paths.parent_of(*path) as usize] += totals[*path as usize];
+        }
         let least = find_least_weight(paths, &totals);
         let mut below: HashMap<CallPathId, Vec<CallPathId>> = HashMap::new();
         for path in order.into_iter().filter(|path| totals[*path as usize] > least) {
@@ -253,7 +259,11 @@ impl CallPaths {
         sample: f64,
     ) -> CostColumn {
         let mut costs = vec![0.0; self.count_nodes()];
-        values.for_each(|(at, value)| places[at as usize].iter().for_each(|(node, _)| costs[*node as usize] += value));
+        for (at, value) in values {
+            for (node, _) in &places[at as usize] {
+                costs[*node as usize] += value;
+            }
+        }
         // Divide by `sample` only after summing. The stored values are integers, so their sums are exact in any order, which keeps the
         // result reproducible.
         CostColumn::from_node_costs(costs.into_iter().map(|cost| cost / sample))
@@ -398,7 +408,7 @@ impl CallPaths {
 fn find_least_weight(paths: &CallPathInterner, totals: &[i64]) -> i64 {
     let least = (SHARE_MIN * WHOLE_WEIGHT) as i64;
     let heavy = (0..).zip(totals).filter(|(_, total)| **total > least);
-    let mut heavy = Vec::from_iter(heavy.map(|(path, total)| (*total, paths.calls_of(path).len().max(1))));
+    let mut heavy: Vec<_> = heavy.map(|(path, total)| (*total, paths.calls_of(path).len().max(1))).collect();
     heavy.sort_unstable();
     // If more than `NODES_MAX` nodes are heavy enough, the limit rises.
     let mut nodes = 0;
@@ -437,7 +447,7 @@ pub(crate) fn complement(paths: &[Range<usize>], nodes: usize) -> Vec<Range<usiz
 
 /// Sorts ranges, and joins those that overlap.
 pub fn join_ranges<T: Copy + Ord>(ranges: impl IntoIterator<Item = Range<T>>) -> Vec<Range<T>> {
-    let mut paths = Vec::from_iter(ranges);
+    let mut paths: Vec<_> = ranges.into_iter().collect();
     paths.sort_by_key(|path| path.start);
     paths.dedup_by(|next, path| {
         let overlaps = next.start <= path.end;
@@ -467,7 +477,9 @@ mod tests {
 
     fn tree(stacks: &[(&str, i64)]) -> Tree {
         let mut tree = Tree::new();
-        stacks.iter().for_each(|(stack, value)| tree.add(stack.split(';'), *value));
+        for (stack, value) in stacks {
+            tree.add(stack.split(';'), *value);
+        }
         tree
     }
 

@@ -42,7 +42,7 @@ pub(super) fn list_library_calls<'a>(
     is_own: impl Fn(usize) -> bool,
 ) -> Vec<LibraryCall<'a>> {
     // A web server also contains the growth of its handlers. So the growth is passed up the tree only until it reaches own code.
-    let mut below = Vec::from_iter((0..call_paths.count_nodes()).map(|node| excess.own(node)));
+    let mut below: Vec<_> = (0..call_paths.count_nodes()).map(|node| excess.own(node)).collect();
     for node in (1..below.len()).rev() {
         if is_own(node) {
             below[node] = 0.0;
@@ -62,7 +62,7 @@ pub(super) fn list_library_calls<'a>(
         let depth = nodes().map(|node| call_paths.depth(node) as f64 * below[node]).sum::<f64>() / excess;
         Some(LibraryCall { function, by_caller, excess, depth })
     };
-    let mut calls = Vec::from_iter(call_paths.functions.iter().filter_map(describe));
+    let mut calls: Vec<_> = call_paths.functions.iter().filter_map(describe).collect();
     calls.sort_by(|left, right| left.depth.total_cmp(&right.depth));
     calls
 }

@@ -545,7 +545,7 @@ impl<'a> Contrast<'a> {
     /// Whether most of a function's additional cost is in new callees that replace old ones, as after a rename.
     pub(crate) fn is_replaced(&self, suspect: &SuspectFunction<'_>) -> bool {
         let inside = suspect.function.paths.iter().filter(|path| contains(&self.replaced.paths, path.start));
-        suspect.is_mostly_in(&Vec::from_iter(inside.cloned()), self.columns())
+        suspect.is_mostly_in(&inside.cloned().collect::<Vec<_>>(), self.columns())
     }
 
     /// Whether most of a function's additional cost has only moved there from other call paths.
@@ -601,7 +601,7 @@ mod tests {
             for (at, (stack, value)) in runs.iter().enumerate().flat_map(|(at, run)| run.iter().map(move |it| (at, it)))
             {
                 totals[at] += *value as f64 / SAMPLE;
-                for name in BTreeSet::from_iter(stack.split(';')) {
+                for name in stack.split(';').collect::<BTreeSet<_>>() {
                     functions.entry(name).or_insert_with(|| vec![0.0; runs.len()])[at] += *value as f64 / SAMPLE;
                 }
             }

@@ -136,8 +136,8 @@ impl Controls {
             // mean.
             return (if self.bundles.is_empty() { 1.0 } else { self.mean_growth(after) }, 1.0);
         }
-        let ratios = Vec::from_iter(self.bundles.iter().map(|(paths, cost)| after.cost_of_paths(paths) / cost));
-        let squares = Vec::from_iter(ratios.iter().map(|ratio| (ratio / median).max(1e-9).ln().powi(2)));
+        let ratios: Vec<_> = self.bundles.iter().map(|(paths, cost)| after.cost_of_paths(paths) / cost).collect();
+        let squares: Vec<_> = ratios.iter().map(|ratio| (ratio / median).max(1e-9).ln().powi(2)).collect();
         // Estimate the variance from the median absolute deviation, so that groups whose code has changed do not inflate it.
         let variance = quantile(squares.iter().copied(), 0.5) / MEDIAN_SQUARE;
         // Average the growth factors that are near the median, which is more precise than the median itself. Do not average their
@@ -235,7 +235,9 @@ impl ExpectedCost {
         let mut growths = vec![after.total() / before.total().max(1e-9); before.count_nodes()];
         for part in &self.parts {
             let (growth, _) = part.controls.estimate(after);
-            part.paths.iter().for_each(|path| growths[path.clone()].fill(growth));
+            for path in &part.paths {
+                growths[path.clone()].fill(growth);
+            }
         }
         CostColumn::from_node_costs(growths.iter().enumerate().map(|(node, growth)| before.own(node) * growth))
     }
@@ -257,7 +259,9 @@ impl ExpectedCost {
             // of the function's cost is in one kind of request, that kind's code makes up 80 % of the reference. `whole` scales the result
             // to the real number of samples, because the sampling noise is later computed from it.
             let weight = own / cost * whole / controls.cost();
-            reference.iter_mut().zip(history.series(&controls.paths())).for_each(|(sum, one)| *sum += weight * one);
+            for (sum, one) in reference.iter_mut().zip(history.series(&controls.paths())) {
+                *sum += weight * one;
+            }
         }
         if self.parts.is_empty() {
             // A function that is missing from the baseline may be an occasional job. Use the total cost as its reference, to measure how

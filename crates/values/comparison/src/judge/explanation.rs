@@ -110,7 +110,7 @@ impl CostGrowthExplanation {
         } else {
             String::new()
         };
-        let callers = Vec::from_iter(self.callers.iter().map(|caller| quote(caller)));
+        let callers: Vec<_> = self.callers.iter().map(|caller| quote(caller)).collect();
         match callers.split_last() {
             Some((only, [])) => reason += &format!("; it is called by {only}"),
             Some((last, others)) => reason += &format!("; it is called by {} and {last}", others.join(", ")),

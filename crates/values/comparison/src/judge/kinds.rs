@@ -166,7 +166,9 @@ pub fn learn_kinds(call_paths: &CallPaths, history: &CostHistory<'_>) -> Vec<Wor
         match nearest.filter(|(_, scatter)| !may_start_kind || scatter.freedom > 0.0 && !scatter.exceeds(TOGETHER)) {
             Some((at, _)) => {
                 kinds[at].paths.push(piece);
-                kinds[at].series.iter_mut().zip(series).for_each(|(sum, count)| *sum += count);
+                for (sum, count) in kinds[at].series.iter_mut().zip(series) {
+                    *sum += count;
+                }
             }
             None => kinds.push(WorkKind { paths: vec![piece], series, ..WorkKind::default() }),
         }

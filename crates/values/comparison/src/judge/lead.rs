@@ -168,7 +168,7 @@ impl<'a> LeadFinder<'a, '_> {
         let excess = self.spread_excess(&first.measured);
         let calls = list_library_calls(self.call_paths, &excess, MOST * excess.total(), |node| self.is_own_call(node));
         let function = calls.first()?.function;
-        let callers = Vec::from_iter(leads.iter().filter(|lead| self.is_spent_in(lead, function)));
+        let callers: Vec<_> = leads.iter().filter(|lead| self.is_spent_in(lead, function)).collect();
         let growths = callers.iter().map(|lead| lead.measured.growth.actual_minus_expected());
         let growth: f64 = growths.clone().sum();
         let is_spread = growths.fold(0.0, f64::max) < CALLER_SHARE_MIN * growth;
@@ -405,7 +405,7 @@ impl<'a> LeadFinder<'a, '_> {
                 sums.entry(&function.name).or_insert((function, 0.0)).1 += amount;
             }
         }
-        let mut ranked = Vec::from_iter(sums.into_values());
+        let mut ranked: Vec<_> = sums.into_values().collect();
         ranked.sort_by(|left, right| right.1.total_cmp(&left.1));
         ranked
     }

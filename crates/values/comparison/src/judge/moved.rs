@@ -41,7 +41,9 @@ impl<'a> MovedCost<'a> {
             let controls = Controls::from_paths(&kind.paths, sides);
             let is_known = controls.cost() * 4.0 >= before.cost_of_paths(&kind.paths);
             let growth = if is_known { controls.growth(after, 0.5) } else { UNKNOWN_GROWTH * overall };
-            kind.paths.iter().for_each(|path| growths[path.clone()].fill(growth));
+            for path in &kind.paths {
+                growths[path.clone()].fill(growth);
+            }
         }
         let expected = CostColumn::from_node_costs((0..nodes).map(|node| before.own(node) * growths[node]));
         let is_clear =

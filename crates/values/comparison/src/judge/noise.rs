@@ -259,7 +259,9 @@ mod tests {
         let mut functions: Vec<(f64, f64)> = (0..20).map(|at| (if at % 2 == 0 { 0.1 } else { -0.1 }, 0.001)).collect();
         functions.extend([(2.0, 0.001); 4]);
         near(Variance::from_scatter(&functions).value, 0.01 / TRIMMED_SQUARE - 0.001);
-        functions.iter_mut().for_each(|(_, known)| *known = 0.011);
+        for (_, known) in &mut functions {
+            *known = 0.011;
+        }
         assert_eq!(Variance::from_scatter(&functions).value, 0.0, "what is known explains it");
     }
 }

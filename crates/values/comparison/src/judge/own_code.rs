@@ -27,7 +27,7 @@ pub struct ApplicationFunctions {
 impl ApplicationFunctions {
     /// Creates the set from the names of the functions that pass the stack filter `own`.
     pub fn from_names<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
-        let names = HashSet::from_iter(names.into_iter().map(|name| stable_name(name).into_owned()));
+        let names: HashSet<_> = names.into_iter().map(|name| stable_name(name).into_owned()).collect();
         Self { names, has_bare_names: OnceLock::new() }
     }
 

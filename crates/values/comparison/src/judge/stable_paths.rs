@@ -88,7 +88,9 @@ impl StablePaths {
         }
         self.stable.add_renamed(&self.stored, &self.stable_names, &mut self.stable_paths);
         let mut merged = vec![0; self.stable.count_paths()];
-        self.stable_paths.iter().zip(weights).for_each(|(path, weight)| merged[*path as usize] += weight);
+        for (path, weight) in self.stable_paths.iter().zip(weights) {
+            merged[*path as usize] += weight;
+        }
         (&self.stable, merged, self.stable.names())
     }
 

@@ -14,12 +14,12 @@ impl Finding {
         let place = self.place.as_ref().map(ToString::to_string).unwrap_or_default();
         let file_and_line = place.rsplit(['/', '\\']).next().unwrap_or_default();
         let code =
-            Vec::from_iter([&self.function, file_and_line].into_iter().filter(|part| !part.is_empty())).join(", ");
+            [&self.function, file_and_line].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(", ");
         let since = format!("{}{}", if self.is_onset_known { "" } else { "before " }, format_time(self.since_ms));
         let period = describe_period(&since, self.resolved_ms.map(format_time).as_deref());
         let harm = self.harm.filter(|_| self.resolved_ms.is_none());
         let columns = [title, harm.map_or("", Harm::describe), &code, &self.change, &period];
-        Vec::from_iter(columns.into_iter().filter(|column| !column.is_empty())).join(" · ")
+        columns.into_iter().filter(|column| !column.is_empty()).collect::<Vec<_>>().join(" · ")
     }
 }
 

@@ -50,8 +50,8 @@ impl<'a> Chain<'a> {
         let has_half = |sum: f64| sum >= whole / 2.0;
         let sums = tree.add_up(excess);
         let depths = tree.add_up_weighted(excess, |node| node.depth as f64);
-        let mut functions =
-            Vec::from_iter((1..sums.len()).filter(|it| has_half(sums[*it]) && !is_dispatching(tree.name(*it))));
+        let mut functions: Vec<_> =
+            (1..sums.len()).filter(|it| has_half(sums[*it]) && !is_dispatching(tree.name(*it))).collect();
         functions.sort_by(|left, right| (depths[*left] / sums[*left]).total_cmp(&(depths[*right] / sums[*right])));
 
         let below_own_code = tree.add_up_below_own_code(excess);
@@ -59,10 +59,12 @@ impl<'a> Chain<'a> {
 
         let mut shares = vec![0.0; sums.len()];
         for (node, excess) in tree.nodes.iter().zip(excess) {
-            node.site.0.into_iter().for_each(|own| shares[own] += excess / whole);
+            if let Some(own) = node.site.0 {
+                shares[own] += excess / whole;
+            }
         }
-        let mut callers =
-            Vec::from_iter(shares.into_iter().enumerate().filter(|(_, share)| *share >= CALLER_SHARE_MIN));
+        let mut callers: Vec<_> =
+            shares.into_iter().enumerate().filter(|(_, share)| *share >= CALLER_SHARE_MIN).collect();
         callers.sort_by(|left, right| right.1.total_cmp(&left.1));
         Self { tree, functions, callees, callers }
     }
@@ -94,7 +96,7 @@ impl<'a> Chain<'a> {
             Some(_) => callees().next(),
             None => libraries().next().or(callees().next()).filter(|_| !self.callers.is_empty()),
         };
-        let mut named = Vec::from_iter([own, entry, innermost].into_iter().flatten());
+        let mut named: Vec<_> = [own, entry, innermost].into_iter().flatten().collect();
         named.dedup();
         let (function, below) = named.split_first()?;
         let is_shared = entry.is_some() && self.callers.iter().all(|(caller, _)| Some(*caller) != own);

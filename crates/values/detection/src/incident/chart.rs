@@ -19,7 +19,7 @@ impl Grid {
         let length = (2 * costs.len().saturating_sub(onset)).max(MINUTES_MIN).min(costs.len());
         let step = length.div_ceil(VALUES_MAX).max(1);
         let first = costs.len() - length / step * step;
-        let means = Vec::from_iter(costs[first..].chunks(step).map(mean));
+        let means: Vec<_> = costs[first..].chunks(step).map(mean).collect();
         let top = means.iter().flatten().copied().fold(f64::EPSILON, f64::max);
         let scale = 10_f64.powf((LEVELS / top).log10().ceil().max(0.0));
         FindingChart {
@@ -33,7 +33,7 @@ impl Grid {
     /// Returns for each minute the highest cost of `function` in any pod, or `None` if the function is not watched.
     pub(super) fn list_highest_costs(&self, function: &str) -> Option<Minutes> {
         self.pods.values().find(|pod| pod.functions.contains_key(function))?;
-        let of_pods = Vec::from_iter(self.pods.values().map(|pod| pod.list_costs(function)));
+        let of_pods: Vec<_> = self.pods.values().map(|pod| pod.list_costs(function)).collect();
         let find_highest = |minute: usize| of_pods.iter().filter_map(|costs| costs[minute]).reduce(f64::max);
         Some((0..self.count_minutes()).map(find_highest).collect())
     }

@@ -249,7 +249,7 @@ impl Trial<'_> {
         let fades = |costs: &[Option<f64>], usual: f64| {
             let known = list_known(&costs[rise.onset..]);
             let step_minutes = (costs.len() - rise.onset.max(self.pod.life().start)) as f64 / known.len() as f64;
-            is_fading_since_onset(&Vec::from_iter(known.iter().map(|cost| cost - usual)), step_minutes)
+            is_fading_since_onset(&known.iter().map(|cost| cost - usual).collect::<Vec<_>>(), step_minutes)
         };
         // The cost of a pod that dies falls too.
         self.pod.stop.is_none()

@@ -13,7 +13,7 @@ pub(super) fn measure_gaps(span: TimeRange, processes: &[&ProcessPushHistory]) -
     let mut gaps = vec![Gap::default(); (span.length_ms() / MINUTE_MS) as usize];
     let to_minute = |at_ms: i64| (at_ms - span.from_ms).div_euclid(MINUTE_MS) as usize;
     let processes = processes.iter().filter(|process| process.sender == SenderKind::Process);
-    let mut periods = Vec::from_iter(processes.flat_map(|process| &process.periods));
+    let mut periods: Vec<_> = processes.flat_map(|process| &process.periods).collect();
     periods.sort_by_key(|period| period.first_ms);
     let interval_ms = measure_interval_ms(&periods);
 

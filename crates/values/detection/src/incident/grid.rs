@@ -36,14 +36,14 @@ pub struct PodId {
 impl PodLabels {
     /// Lists each name once, as queries must group by them.
     pub fn list_names(&self) -> Vec<String> {
-        let mut names = Vec::from_iter(self.name.iter().chain(&self.version).chain(&self.location).cloned());
+        let mut names: Vec<_> = self.name.iter().chain(&self.version).chain(&self.location).cloned().collect();
         names.sort();
         names.dedup();
         names
     }
 
     pub(super) fn identify(&self, group: &[Option<String>]) -> PodId {
-        let values = BTreeMap::from_iter(self.list_names().into_iter().zip(group));
+        let values: BTreeMap<_, _> = self.list_names().into_iter().zip(group).collect();
         let value = |label: &String| values.get(label).and_then(|value| (*value).clone()).unwrap_or_default();
         PodId {
             location: self.location.iter().map(value).collect(),
@@ -197,7 +197,9 @@ impl Grid {
 
     /// Frees the costs of the functions, and keeps the totals.
     pub fn forget_functions(&mut self) {
-        self.pods.values_mut().for_each(|pod| pod.functions.clear());
+        for pod in self.pods.values_mut() {
+            pod.functions.clear();
+        }
     }
 
     /// Counts the pods, including those that have ended.

@@ -55,9 +55,9 @@ impl FunctionHistory<'_> {
     fn is_usual_climb(&self, pod: &Pod, climb: &Rise) -> bool {
         let born = pod.life().start;
         let is_older = |other: &Pod| other.life().start + STEADY <= born && other.life().len() >= STEADY;
-        let older = Vec::from_iter(self.pods.iter().filter(|(_, other, _)| is_older(other)).take(OLDER_PODS_MAX));
+        let older: Vec<_> = self.pods.iter().filter(|(_, other, _)| is_older(other)).take(OLDER_PODS_MAX).collect();
         let settled = older.iter().filter(|(_, other, costs)| self.find_climb(other, costs).is_none());
-        let peaks = Vec::from_iter(settled.map(|(.., costs)| highest(&list_known(costs))));
+        let peaks: Vec<_> = settled.map(|(.., costs)| highest(&list_known(costs))).collect();
         if !older.is_empty() && 2 * peaks.len() <= older.len() {
             return false;
         }

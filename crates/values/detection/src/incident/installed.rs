@@ -20,9 +20,8 @@ impl PodIntervalStacks {
     pub fn adopt_installed_package(&mut self, mut places: BTreeMap<String, SourceFileLine>) {
         let find_package =
             |(name, place): (&String, &SourceFileLine)| Some((name.clone(), find_unknown_package(name, &place.file)?));
-        let packages = BTreeMap::from_iter(
-            places.iter().filter(|(name, _)| self.libraries.contains(*name)).filter_map(find_package),
-        );
+        let packages: BTreeMap<_, _> =
+            places.iter().filter(|(name, _)| self.libraries.contains(*name)).filter_map(find_package).collect();
         let mut nodes = vec![(0, None, 0)];
         nodes.extend(self.tree.iter().map(|(parent, name, cost)| (parent as usize, packages.get(name), cost)));
         let mut entries = BTreeMap::<&String, i64>::new();

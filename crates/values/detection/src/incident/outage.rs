@@ -52,8 +52,8 @@ impl Grid {
     /// Whether profiles of the time since `minute` should have arrived by now. A profile of ten minutes arrives ten minutes after its start.
     fn is_overdue(&self, minute: usize) -> bool {
         let list_intervals = |pod: &Pod| {
-            let starts = Vec::from_iter((0..pod.totals.len()).filter(|minute| pod.totals[*minute].is_some()));
-            Vec::from_iter(starts.windows(2).map(|pair| (pair[1] - pair[0]) as f64))
+            let starts: Vec<_> = (0..pod.totals.len()).filter(|minute| pod.totals[*minute].is_some()).collect();
+            starts.windows(2).map(|pair| (pair[1] - pair[0]) as f64).collect::<Vec<_>>()
         };
         let interval = median(self.pods.values().flat_map(list_intervals)).unwrap_or(1.0) as usize;
         let excused = self.suppression_hints.count_dropped_max().saturating_add(interval - 1);
@@ -82,8 +82,8 @@ impl Grid {
 /// Finds a silence or a fall in the service's main kind of measurement. `others` are its other kinds, and `days` have the same hours
 /// of earlier days.
 pub fn find_stop(today: &Grid, others: &[Grid], days: &[Grid]) -> Option<Verdict> {
-    let running =
-        Vec::from_iter(days.iter().filter_map(|day| day.find_steady_run().filter(|run| !day.has_stopped(run))));
+    let running: Vec<_> =
+        days.iter().filter_map(|day| day.find_steady_run().filter(|run| !day.has_stopped(run))).collect();
     let is_job = days.iter().chain([today]).any(|day| day.suppression_hints.is_job);
     // If the last profiles are those of yesterday's stop, the service was shut down.
     let is_retired = today.pods.is_empty()

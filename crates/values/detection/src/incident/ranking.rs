@@ -56,7 +56,9 @@ impl Verdict {
 /// Keeps one verdict for each trouble. The order is faults first, then lasting ones before spikes, then ongoing ones before ended ones.
 /// Among those, the cause comes first.
 pub fn rank_verdicts(mut verdicts: Vec<Verdict>, releases: &[Release]) -> Vec<Verdict> {
-    verdicts.iter_mut().for_each(|verdict| verdict.spare_passed_release(releases));
+    for verdict in &mut verdicts {
+        verdict.spare_passed_release(releases);
+    }
     verdicts.sort_by_key(|it| {
         (!it.kind().is_fault(), it.is_spike, !it.is_ongoing, it.symptom == Symptom::Fall, it.cause.is_collector)
     });
@@ -98,7 +100,7 @@ fn put_cause_first(faults: &mut [Verdict]) {
 /// Lists the `ranked` verdicts that go on, the faults first. A fault that one of the `findings` explains comes last among the faults,
 /// because the start page also lists that finding.
 pub fn list_current<'a>(ranked: &'a [Verdict], findings: &[Finding]) -> Vec<&'a Verdict> {
-    let mut current = Vec::from_iter(ranked.iter().filter(|it| it.is_ongoing && !it.is_spike));
+    let mut current: Vec<_> = ranked.iter().filter(|it| it.is_ongoing && !it.is_spike).collect();
     current.sort_by_key(|verdict| (!verdict.kind().is_fault(), verdict.is_told_by(findings)));
     current
 }

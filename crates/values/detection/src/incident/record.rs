@@ -94,7 +94,7 @@ impl Record {
             let processes = processes_by_pod.remove(&id).unwrap_or_default();
             let gaps = measure_gaps(span, &processes);
             let to_minute = |at: usize| Minute::new(levels[at], sums[at], gaps.get(at).copied().unwrap_or_default());
-            let minutes = Vec::from_iter((0..levels.len().min(sums.len())).map(to_minute));
+            let minutes: Vec<_> = (0..levels.len().min(sums.len())).map(to_minute).collect();
             let begun = minutes.iter().filter(|minute| minute.presence == Presence::Began).count();
             let is_frequent =
                 reading.profiles as f64 >= FREQUENT_PER_MINUTE * reading.processes.max(1.0) * begun as f64;
@@ -166,7 +166,9 @@ impl Record {
         let least = if self.is_from_machines { Presence::Began } else { Presence::Covered };
         self.pods.retain(|_, pod| pod.minutes.iter().any(|minute| minute.presence >= least));
         let changed_ms = span.from_ms + first_change as i64 * MINUTE_MS;
-        self.functions.values_mut().for_each(|known| known.end = changed_ms.min(known.end));
+        for known in self.functions.values_mut() {
+            known.end = changed_ms.min(known.end);
+        }
     }
 
     /// What earlier profiles have said about the senders holds until the last of them has left the record.
@@ -188,11 +190,15 @@ impl Record {
         let count = self.to_minute(span.until_ms);
         // A function that has not been requested for a while is no longer costly.
         let is_stale = |_: &String, known: &mut Range<i64>| known.end + UNREQUESTED_MS <= span.until_ms;
-        let stale = BTreeMap::from_iter(self.functions.extract_if(.., is_stale));
+        let stale: BTreeMap<_, _> = self.functions.extract_if(.., is_stale).collect();
         for pod in self.pods.values_mut() {
             move_window(&mut pod.minutes, dropped, count);
-            stale.keys().for_each(|function| drop(pod.shares.remove(function)));
-            pod.shares.values_mut().for_each(|shares| move_window(shares, dropped, count));
+            for function in stale.keys() {
+                drop(pod.shares.remove(function));
+            }
+            for shares in pod.shares.values_mut() {
+                move_window(shares, dropped, count);
+            }
         }
     }
 
@@ -203,7 +209,7 @@ impl Record {
         let find_start = |function: &String| {
             self.functions.get(function).filter(|known| known.contains(&from_ms)).map_or(from_ms, |known| known.end)
         };
-        let missing = Vec::from_iter(functions.iter().filter(|function| find_start(function) < self.span.until_ms));
+        let missing: Vec<_> = functions.iter().filter(|function| find_start(function) < self.span.until_ms).collect();
         let latest = missing.iter().map(|function| find_start(function)).max();
         let (current, behind): (BTreeSet<String>, _) =
             missing.into_iter().cloned().partition(|function| Some(find_start(function)) == latest);
@@ -227,10 +233,15 @@ impl Record {
                 shares[first..].fill(0);
             }
         }
-        let all = BTreeMap::from_iter(samples.totals.iter().map(|all| {
-            let sums = BTreeMap::from_iter(all.points.iter().map(|point| (point.timestamp, point.value as f64)));
-            (&all.group, (labels.identify(&all.group), sums))
-        }));
+        let all: BTreeMap<_, _> = samples
+            .totals
+            .iter()
+            .map(|all| {
+                let sums: BTreeMap<_, _> =
+                    all.points.iter().map(|point| (point.timestamp, point.value as f64)).collect();
+                (&all.group, (labels.identify(&all.group), sums))
+            })
+            .collect();
         let from_ms = self.span.from_ms;
         for series in samples.functions {
             let Some((id, sums)) = all.get(&series.group) else { continue };
@@ -265,7 +276,7 @@ impl Record {
         for (id, pod) in grid.pods.iter().filter(|(_, pod)| pod.is_judged()) {
             let totals = pod.totals.iter().enumerate().take(pod.stop.map_or(usize::MAX, |stop| stop.minute));
             let profiled = totals.filter_map(|(minute, total)| Some((offset + minute, (*total)?)));
-            let mut recent = Vec::from_iter(profiled.rev().take(lasting));
+            let mut recent: Vec<_> = profiled.rev().take(lasting).collect();
             if recent.len() < lasting || recent.iter().any(|(_, total)| to_cost(*total, u16::MAX) < least) {
                 continue;
             }
@@ -369,10 +380,14 @@ impl PodRecord {
         };
         for at_ms in self.runs.list_restarts_ms().into_iter().filter(|at_ms| *at_ms >= span.from_ms) {
             let gap = pod.gaps.get_mut(((at_ms - span.from_ms) / MINUTE_MS) as usize);
-            gap.into_iter().for_each(|gap| gap.is_new_process = true);
+            if let Some(gap) = gap {
+                gap.is_new_process = true;
+            }
         }
         if is_from_machines {
-            pod.life().for_each(|minute| _ = pod.totals[minute].get_or_insert(0.0));
+            for minute in pod.life() {
+                pod.totals[minute].get_or_insert(0.0);
+            }
         }
         pod
     }
@@ -389,7 +404,7 @@ fn group_by_pod<'a>(
     let names = labels.list_names();
     let mut by_pod = BTreeMap::<PodId, Vec<&ProcessPushHistory>>::new();
     for process in processes {
-        let group = Vec::from_iter(names.iter().map(|name| process.labels.get(name).map(str::to_owned)));
+        let group: Vec<_> = names.iter().map(|name| process.labels.get(name).map(str::to_owned)).collect();
         by_pod.entry(labels.identify(&group)).or_default().push(process);
     }
     by_pod
@@ -403,7 +418,7 @@ fn measure_profile_ms(processes: &[&ProcessPushHistory]) -> i64 {
 
 /// A pod that dies after each profile seems to send seldom. Its peers, whose profiles are as long, show how often it would send.
 fn inherit_frequency(pods: &mut BTreeMap<PodId, PodRecord>) {
-    let lengths_ms = BTreeSet::from_iter(pods.values().filter(|pod| pod.is_frequent).map(|pod| pod.profile_ms));
+    let lengths_ms: BTreeSet<_> = pods.values().filter(|pod| pod.is_frequent).map(|pod| pod.profile_ms).collect();
     for pod in pods.values_mut() {
         let alike = pod.profile_ms - GAP_SLACK_MS..=pod.profile_ms + GAP_SLACK_MS;
         pod.is_frequent |= lengths_ms.range(alike).next().is_some();
@@ -466,7 +481,10 @@ mod tests {
             let expected = [11, newer[0], newer[1], newer[2]].map(|sum| Some(sum as f64));
             assert_eq!(record.to_grid(span).pods[&PodId::default()].totals, expected);
             let missing = record.list_missing(&["work", "new"].map(str::to_owned).into(), 0);
-            assert_eq!(Vec::from_iter(missing.iter().map(|(span, _)| span.from_ms / MINUTE_MS)), [first_missing, 1]);
+            assert_eq!(
+                missing.iter().map(|(span, _)| span.from_ms / MINUTE_MS).collect::<Vec<_>>(),
+                [first_missing, 1]
+            );
         }
     }
 
@@ -491,7 +509,8 @@ mod tests {
         let grid = record.to_grid(record.span);
         let watched = ["busy", "new", "paused"].map(str::to_owned).into();
 
-        let list = |minute: i64| Vec::from_iter(record.list_costly(&grid, &watched, minute * MINUTE_MS, 3));
+        let list =
+            |minute: i64| record.list_costly(&grid, &watched, minute * MINUTE_MS, 3).into_iter().collect::<Vec<_>>();
         assert_eq!(list(0), ["busy"]);
         assert_eq!(list(2), ["busy", "new"]);
         assert_eq!(list(4), ["busy", "new", "paused"]);

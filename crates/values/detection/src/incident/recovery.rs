@@ -135,9 +135,9 @@ impl RecoveryTest {
     fn observe(&self, incident: &Finding, recent: RecentProfiles<'_>) -> RecoveryStatus {
         let pods = recent.grid.iter().flat_map(|grid| &grid.pods);
         let peers = pods.filter(|(id, _)| self.location.as_ref().is_none_or(|location| *location == id.location));
-        let running = Vec::from_iter(peers.filter(|(_, pod)| pod.is_running()));
+        let running: Vec<_> = peers.filter(|(_, pod)| pod.is_running()).collect();
         let affected = running.iter().filter(|(id, _)| self.pods.is_empty() || self.pods.contains(&id.name));
-        let affected = Vec::from_iter(affected.map(|(_, pod)| *pod));
+        let affected: Vec<_> = affected.map(|(_, pod)| *pod).collect();
         // Agents leave out an empty profile of waits, and the profiler of a machine leaves out an idle process.
         let is_absence_zero = self.is_from_machines && recent.is_tenant_heard
             || incident.trouble == TroubleKind::Waiting && recent.is_service_heard;

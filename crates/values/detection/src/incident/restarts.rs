@@ -103,7 +103,7 @@ impl<'a> RestartSigns<'a> {
     /// Returns the verdict on the pods that keep restarting. If it has `compared` intervals, [`name_leak`] finds its cause in them.
     pub fn find_restarts(self) -> Option<Verdict> {
         let lives = self.main.pods.keys().filter_map(|id| PodLife::new(self, id));
-        let loops = Vec::from_iter(lives.filter_map(|life| Some((life.find_loop()?, life))));
+        let loops: Vec<_> = lives.filter_map(|life| Some((life.find_loop()?, life))).collect();
         let breaks = || loops.iter().flat_map(|(breaks, _)| breaks);
         let onset = breaks().map(|it| it.onset).min()?;
         let symptom = Symptom::Breaks(Restarts {
@@ -143,10 +143,10 @@ impl<'a> PodLife<'a> {
     /// Collects the evidence of all kinds of profile that the pod sends.
     fn new(signs: RestartSigns<'a>, id: &'a PodId) -> Option<Self> {
         let kinds = [signs.main].into_iter().chain(signs.others);
-        let kinds = Vec::from_iter(kinds.filter_map(|kind| Some((kind, kind.pods.get(id)?))));
+        let kinds: Vec<_> = kinds.filter_map(|kind| Some((kind, kind.pods.get(id)?))).collect();
         let minutes = 0..signs.main.count_minutes();
-        let mut is_profiled =
-            Vec::from_iter(minutes.clone().map(|at| kinds.iter().any(|(_, pod)| pod.is_profiled[at])));
+        let mut is_profiled: Vec<_> =
+            minutes.clone().map(|at| kinds.iter().any(|(_, pod)| pod.is_profiled[at])).collect();
         let born = is_profiled.iter().position(|it| *it)?;
         let last = is_profiled.iter().rposition(|it| *it)?;
         let steady = kinds.iter().find(|(kind, pod)| kind.shows_gaps(pod)).map(|(_, pod)| *pod);
@@ -163,7 +163,7 @@ impl<'a> PodLife<'a> {
     /// Returns the breaks that show a loop of restarts which goes on.
     fn find_loop(&self) -> Option<Vec<Break>> {
         let all = self.list_breaks();
-        let deaths = Vec::from_iter(all.iter().copied().filter(|it| it.has_climbed || it.is_out_of_memory));
+        let deaths: Vec<_> = all.iter().copied().filter(|it| it.has_climbed || it.is_out_of_memory).collect();
         let first_of_series = all.windows(2).rposition(|pair| pair[1].minute - pair[0].minute > SERIES_GAP_MAX);
         let mut series = all[first_of_series.map_or(0, |at| at + 1)..].to_vec();
 
@@ -310,7 +310,7 @@ impl<'a> PodLife<'a> {
 
     /// Returns a verdict that compares the heap before the last death with a healthy one, if memory had a part in the `breaks`.
     fn describe_last_heap(&self, symptom: Symptom, onset: usize, breaks: &[Break]) -> Option<Verdict> {
-        let deaths = Vec::from_iter(breaks.iter().filter(|it| it.has_climbed || it.is_out_of_memory));
+        let deaths: Vec<_> = breaks.iter().filter(|it| it.has_climbed || it.is_out_of_memory).collect();
         let death = deaths.last().filter(|last| last.is_out_of_memory || deaths.len() >= CLEAR_BREAKS_MIN)?;
         let heap = self.signs.find_heap()?;
         let sizes = &heap.pods.get(self.id)?.totals;

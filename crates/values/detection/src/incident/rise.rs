@@ -63,7 +63,7 @@ impl<'a> FunctionHistory<'a> {
     pub(super) fn new(function: &str, location: &[String], today: &'a Grid, days: &'a [Grid], lasting: usize) -> Self {
         let list_pods = |grid: &'a Grid| {
             let peers = grid.pods.iter().filter(|(id, _)| id.location == location);
-            Vec::from_iter(peers.map(|(id, pod)| (id, pod, pod.list_costs(function))))
+            peers.map(|(id, pod)| (id, pod, pod.list_costs(function))).collect::<Vec<_>>()
         };
         let find_peak = |(index, day): (usize, &'a Grid)| {
             let costs = list_pods(day).into_iter().flat_map(|(.., costs)| smooth(&list_known(&costs), lasting));
@@ -103,7 +103,7 @@ impl<'a> FunctionHistory<'a> {
     }
 
     fn compare_with_past(&self, costs: &[Option<f64>], level: f64) -> Option<Rise> {
-        let minutes = Vec::from_iter((0..costs.len()).filter(|minute| costs[*minute].is_some()));
+        let minutes: Vec<_> = (0..costs.len()).filter(|minute| costs[*minute].is_some()).collect();
         let values = smooth(&list_known(costs), self.lasting);
         let high = f64::midpoint(lowest(&values), level);
         let calm_runs = list_runs(values.iter().map(|value| *value < high));
@@ -125,8 +125,8 @@ impl<'a> FunctionHistory<'a> {
     /// does.
     fn recurs(&self, rise: &Rise) -> bool {
         let highest = (0..rise.onset).filter_map(|minute| list_costs_in(&self.pods, minute).reduce(f64::max));
-        let peaks = smooth(&Vec::from_iter(highest), self.lasting);
-        let is_high = Vec::from_iter(peaks.iter().map(|peak| *peak >= f64::midpoint(rise.usual, rise.level)));
+        let peaks = smooth(&highest.into_iter().collect::<Vec<_>>(), self.lasting);
+        let is_high: Vec<_> = peaks.iter().map(|peak| *peak >= f64::midpoint(rise.usual, rise.level)).collect();
         let episodes = list_runs(is_high.iter().copied());
         if is_most(episodes.iter().map(Range::len).sum(), peaks.len()) {
             return true;

@@ -48,7 +48,9 @@ impl Runs {
 
     /// Adds the `newer` runs, and forgets those that ended before `from_ms`.
     pub(super) fn advance(&mut self, from_ms: i64, newer: Self) {
-        newer.0.into_iter().for_each(|(id, span)| self.add(id, span));
+        for (id, span) in newer.0 {
+            self.add(id, span);
+        }
         self.0.retain(|_, span| span.until_ms >= from_ms);
     }
 
@@ -66,7 +68,7 @@ impl Runs {
     }
 
     fn list_successions(&self) -> Vec<Succession> {
-        let mut runs = Vec::from_iter(self.0.values().copied());
+        let mut runs: Vec<_> = self.0.values().copied().collect();
         runs.sort();
         let mut all = Vec::<Succession>::new();
         // The successions by their ends.

@@ -182,12 +182,12 @@ impl Cause {
 
 /// Returns the sentence that says what has been compared with what. `None` if there are too few profiles for that.
 pub fn describe_what_was_compared(kinds: &[&History]) -> Option<String> {
-    let list_days = |kind: &History| Vec::from_iter(kind.days.iter().map(|day| day.span));
+    let list_days = |kind: &History| kind.days.iter().map(|day| day.span).collect::<Vec<_>>();
     let has_past = |kind: &History| kind.today.count_minutes() >= kind.today.find_first_minute() + 2 * RECENT;
-    let compared = Vec::from_iter(kinds.iter().filter(|kind| has_past(kind) || !list_days(kind).is_empty()));
+    let compared: Vec<_> = kinds.iter().filter(|kind| has_past(kind) || !list_days(kind).is_empty()).collect();
     let first = compared.first()?;
     let length = format_length(first.today.find_profiled_time().length_ms());
-    let mut references = Vec::from_iter(has_past(first).then(|| format!("the last {length}")));
+    let mut references: Vec<_> = has_past(first).then(|| format!("the last {length}")).into_iter().collect();
     match list_days(first)[..] {
         [] => {}
         [day] if day.shifted(DAY_MS).intersects(first.today.span) => {
@@ -195,7 +195,7 @@ pub fn describe_what_was_compared(kinds: &[&History]) -> Option<String> {
         }
         ref days => references.push(format!("the same time on {}", format_count_with_noun(days.len(), "earlier day"))),
     }
-    let titles = Vec::from_iter(compared.iter().map(|kind| kind.today.measure.title.as_str())).join(", ");
+    let titles = compared.iter().map(|kind| kind.today.measure.title.as_str()).collect::<Vec<_>>().join(", ");
     let pods = if first.today.count_pods() > 1 { ", and each pod with the others" } else { "" };
     Some(format!("Compared {titles} with {}{pods}.", references.join(" and ")))
 }

@@ -84,7 +84,9 @@ impl CallTree {
                 costs[node] += scale * value as f64;
             }
         }
-        costs.iter_mut().for_each(|costs| costs.resize(tree.nodes.len(), 0.0));
+        for costs in &mut costs {
+            costs.resize(tree.nodes.len(), 0.0);
+        }
         let [before, now] = costs;
         let is_noise = |function: FunctionId| {
             is_overhead(tree.name(function)) || FrameKind::Compiler.includes(tree.name(function))
@@ -150,7 +152,7 @@ impl CallTree {
     }
 
     fn filter(&self, sides: &Sides, matches: &dyn Fn(FunctionId) -> bool, keeps: bool) -> Sides {
-        let is_match = Vec::from_iter((0..self.functions.len()).map(matches));
+        let is_match: Vec<_> = (0..self.functions.len()).map(matches).collect();
         let mut has_match = vec![false; self.nodes.len()];
         for (at, node) in self.nodes.iter().enumerate().skip(1) {
             has_match[at] = has_match[node.parent] || is_match[node.function];
@@ -196,7 +198,7 @@ impl CallTree {
             *before += sides.before[at];
             *now += sides.now[at];
         }
-        let mut sites = Vec::from_iter(sites.into_values().filter(|[before, _]| *before > 0.0));
+        let mut sites: Vec<_> = sites.into_values().filter(|[before, _]| *before > 0.0).collect();
         sites.sort_by(|left, right| right[0].total_cmp(&left[0]));
         sites
     }

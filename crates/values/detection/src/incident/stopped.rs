@@ -21,8 +21,10 @@ impl Grid {
         if self.is_from_machines || self.suppression_hints.is_sampled() {
             return;
         }
-        let stops = Vec::from_iter(self.pods.iter().map(|(id, pod)| self.find_stop_of(id, pod)));
-        self.pods.values_mut().zip(stops).for_each(|(pod, stop)| pod.stop = stop);
+        let stops: Vec<_> = self.pods.iter().map(|(id, pod)| self.find_stop_of(id, pod)).collect();
+        for (pod, stop) in self.pods.values_mut().zip(stops) {
+            pod.stop = stop;
+        }
     }
 
     /// Marks the pods that have died in the `main` kind. What an idle pod waits for or holds is still judged up to now.
@@ -82,7 +84,7 @@ impl Grid {
     pub fn describe_idle_pods(&self) -> Option<Verdict> {
         let stops =
             self.pods.iter().filter_map(|(id, pod)| Some((id, pod, pod.stop.filter(|stop| !stop.is_dead)?.minute)));
-        let idle = Vec::from_iter(stops);
+        let idle: Vec<_> = stops.into_iter().collect();
         let (_, pod, onset) = idle.iter().min_by_key(|(.., onset)| *onset)?;
         Some(Verdict {
             pods: idle.iter().map(|(id, ..)| id.name.clone()).collect(),
@@ -103,6 +105,6 @@ impl Grid {
 
 /// Whether the cost fell below `least` in some minute after the work had begun.
 fn has_rested(totals: &[Option<f64>], least: f64) -> bool {
-    let working = Vec::from_iter(list_known(totals).into_iter().skip_while(|total| *total < least));
+    let working: Vec<_> = list_known(totals).into_iter().skip_while(|total| *total < least).collect();
     working.windows(2).any(|pair| pair[0] < least && pair[1] >= least)
 }

@@ -71,7 +71,7 @@ impl History {
         let outcome = self.test_all();
         let mut suspicions = Vec::new();
         for pods in outcome.risen.values() {
-            let mut pods = Vec::from_iter(pods);
+            let mut pods: Vec<_> = pods.iter().collect();
             pods.sort_by(|(_, left), (_, right)| right[0].rise.excess().total_cmp(&left[0].rise.excess()));
             for (pod, functions) in pods.into_iter().take(JUDGED_PODS_MAX) {
                 suspicions.extend(self.describe(pod, functions.clone(), &outcome));
@@ -84,7 +84,7 @@ impl History {
         let running = self.today.pods.iter().filter(|(_, pod)| pod.is_judged());
         let watched = running.flat_map(|(id, pod)| pod.functions.keys().map(|function| (&id.location, function)));
         let mut outcome = Outcome::default();
-        for (location, function) in BTreeSet::from_iter(watched) {
+        for (location, function) in watched.into_iter().collect::<BTreeSet<_>>() {
             let history = FunctionHistory::new(function, location, &self.today, &self.days, self.lasting);
             let test = if self.today.is_state { FunctionHistory::find_growth } else { FunctionHistory::find_rise };
             for (id, pod, costs) in history.pods.iter().filter(|(_, pod, _)| pod.is_judged()) {
@@ -131,7 +131,7 @@ impl History {
         let calm = rise.calm.start..rise.calm.end.min(grid.count_minutes());
         let is_peer = |id: &PodId| id.location == pod.location && (rise.reference != Reference::Peers || id != pod);
         let peers = grid.pods.iter().filter(|(id, _)| is_peer(id));
-        let peers = Vec::from_iter(peers.map(|(id, peer)| (id, peer.list_costs(function)[calm.clone()].to_vec())));
+        let peers: Vec<_> = peers.map(|(id, peer)| (id, peer.list_costs(function)[calm.clone()].to_vec())).collect();
         let longest = peers.iter().map(|(_, costs)| list_known(costs).len()).max()?;
         let distance = |(id, costs): &(&PodId, Vec<Option<f64>>)| match list_known(costs).len() {
             known if *id == pod && known >= longest.min(COMPARED) => -1.0,

@@ -20,7 +20,7 @@ use crate::overview::Badge;
 
 /// Returns a grid with one function. `cost` takes the minute, which is -1 for the last one.
 pub(super) fn draw_grid(category: ProfileCategory, cost: impl Fn(f64) -> f64) -> Grid {
-    let totals = Vec::from_iter((0..HISTORY).map(|minute| Some(cost(minute as f64 - HISTORY as f64))));
+    let totals: Vec<_> = (0..HISTORY).map(|minute| Some(cost(minute as f64 - HISTORY as f64))).collect();
     let functions = [("work".to_owned(), totals.clone())].into();
     let pod = Pod { functions, totals, is_profiled: vec![true; HISTORY], ..Pod::without_profiles(HISTORY) };
     Grid {

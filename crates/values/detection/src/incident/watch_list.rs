@@ -39,7 +39,7 @@ impl WatchList {
         let minutes = RECENT + stops.map(|stop| grid.count_minutes() - stop.minute).max().unwrap_or_default();
         let highest = list_known(&grid.add_up_pods()).into_iter().rev().take(minutes).fold(0.0, f64::max);
         let total = highest * minutes as f64 / RECENT as f64;
-        let of_pods = Vec::from_iter(grid.pods.values().map(|pod| lowest(&list_known(&pod.totals))));
+        let of_pods: Vec<_> = grid.pods.values().map(|pod| lowest(&list_known(&pod.totals))).collect();
         let least = grid.find_least_excess(lowest(&of_pods), 1.0);
         let large = recent.list_total_shares().filter(|(_, share)| share * total >= least);
         Self {
@@ -55,14 +55,14 @@ impl WatchList {
 
     /// Keeps the functions whose share has grown most over that in the whole `history`.
     pub fn shorten(&mut self, history: &FunctionCostTable) {
-        let earlier =
-            BTreeMap::from_iter(history.list_total_shares().filter(|(name, _)| self.shares.contains_key(*name)));
+        let earlier: BTreeMap<_, _> =
+            history.list_total_shares().filter(|(name, _)| self.shares.contains_key(*name)).collect();
         // The gain is weighted by the relative gain, or else the noise of large callers would hide a new function in one of many pods.
         let weigh = |(function, share): &(String, f64)| {
             let gain = share - earlier.get(function.as_str()).copied().unwrap_or_default();
             gain * gain.abs() / share
         };
-        let mut ranked = Vec::from_iter(std::mem::take(&mut self.shares));
+        let mut ranked: Vec<_> = std::mem::take(&mut self.shares).into_iter().collect();
         ranked.sort_by(|left, right| weigh(right).total_cmp(&weigh(left)));
         self.shares = ranked.into_iter().take(self.length_max).collect();
     }

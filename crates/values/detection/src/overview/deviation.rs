@@ -29,7 +29,7 @@ impl BaselineDeviation {
         // A short incident can lie within one step.
         let first = timestamps.partition_point(|at_ms| *at_ms <= from_ms).saturating_sub(1);
         let end = timestamps.partition_point(|at_ms| *at_ms < until_ms);
-        let values = Vec::from_iter(series.get(first..end)?.iter().flatten());
+        let values: Vec<_> = series.get(first..end)?.iter().flatten().collect();
         let value = values.iter().copied().sum::<f64>().max(0.0) / values.len().max(1) as f64;
         let is_drawn = verdict.pods.is_empty() && verdict.symptom != Symptom::Climb;
         is_drawn.then_some(Self { from_ms, until_ms, value, is_spike: verdict.is_spike })

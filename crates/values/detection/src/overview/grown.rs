@@ -21,8 +21,9 @@ pub fn list_grown_functions(
     let anonymous = AnonymousFunctions::match_builds(&builds);
     let [old_costs, new_costs] = [before, after].map(|side| {
         let mut costs = BTreeMap::<String, f64>::new();
-        side.iter()
-            .for_each(|it| *costs.entry(anonymous.stabilise(&it.function).into_owned()).or_default() += it.value);
+        for it in side {
+            *costs.entry(anonymous.stabilise(&it.function).into_owned()).or_default() += it.value;
+        }
         costs
     });
     let describe = |function: &FunctionWithHottestLine| {
@@ -32,7 +33,7 @@ pub fn list_grown_functions(
         FunctionWithHottestLine { before: Some(before), ..function.clone() }
     };
     let growth = |function: &FunctionWithHottestLine| function.value - function.before.unwrap_or_default();
-    let mut grown = Vec::from_iter(after.iter().map(describe));
+    let mut grown: Vec<_> = after.iter().map(describe).collect();
     grown.retain(|function| excess > 0.0 && growth(function) >= SHARE_MIN * excess);
     grown.sort_by(|left, right| growth(right).total_cmp(&growth(left)));
     grown
@@ -56,7 +57,7 @@ mod tests {
         let before = list(&[("large", 8.0), ("./a.js:(anonymous:L#3:C#2):3", 4.0), ("small", 0.5)]);
         let after = list(&[("large", 8.1), ("./a.js:(anonymous:L#5:C#2):5", 4.0), ("small", 2.0), ("new", 1.75)]);
         let grown = list_grown_functions(&before, &after, 3.35);
-        let found = Vec::from_iter(grown.iter().map(|it| (it.function.as_str(), it.before, it.value)));
+        let found: Vec<_> = grown.iter().map(|it| (it.function.as_str(), it.before, it.value)).collect();
         assert_eq!(found, [("new", Some(0.0), 1.75), ("small", Some(0.5), 2.0)]);
         assert_eq!(list_grown_functions(&before, &before, 0.0), []);
     }

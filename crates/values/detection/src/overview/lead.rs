@@ -32,7 +32,7 @@ impl Badge {
             kind: if kind == LeadKind::Rise && !first.pods.is_empty() { "pod" } else { kind.name() }.to_owned(),
             is_fault: kind.is_fault(),
             harm: None,
-            text: Vec::from_iter([first].into_iter().chain(second).map(Verdict::describe)).join(" "),
+            text: [first].into_iter().chain(second).map(Verdict::describe).collect::<Vec<_>>().join(" "),
             change: first.describe_change(),
             function: if kind.is_fault() { first.cause.function.clone() } else { String::new() },
         }
@@ -46,7 +46,7 @@ impl BadgeList {
         for list in lists {
             all.badges.extend(list.badges);
             all.findings.extend(list.findings);
-            let known = Vec::from_iter(all.notes.iter().map(|note| note.kind.clone()));
+            let known: Vec<_> = all.notes.iter().map(|note| note.kind.clone()).collect();
             all.notes.extend(list.notes.into_iter().filter(|note| !known.contains(&note.kind)));
         }
         all.sort_by_urgency();

@@ -31,7 +31,7 @@ mod tests {
 
     fn find(before: &[(&str, f64)], after: &[(&str, f64)]) -> Option<String> {
         let [before, after] = [before, after]
-            .map(|costs| BTreeMap::from_iter(costs.iter().map(|(value, cost)| ((*value).to_owned(), *cost))));
+            .map(|costs| costs.iter().map(|(value, cost)| ((*value).to_owned(), *cost)).collect::<BTreeMap<_, _>>());
         find_value_with_excess(&before, &after).map(str::to_owned)
     }
 

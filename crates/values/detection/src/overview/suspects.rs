@@ -224,7 +224,9 @@ mod tests {
         for (index, value) in (0..AGES_MS.len()).filter_map(|index| Some((index, earlier?))) {
             fleet.add_sample(service.to_owned(), probe, SampleTime::Earlier(index), &reading(value));
         }
-        pods.iter().for_each(|pod| fleet.add_sample(service.to_owned(), probe, SampleTime::Now, &reading(*pod)));
+        for pod in pods {
+            fleet.add_sample(service.to_owned(), probe, SampleTime::Now, &reading(*pod));
+        }
     }
 
     #[test]
@@ -238,7 +240,7 @@ mod tests {
         add(&mut fleet, "new-wait", WAITS, None, &[0.2]);
         add(&mut fleet, "silent", CPU, Some(1.0), &[]);
         let suspects = fleet.list_suspects();
-        let listed = Vec::from_iter(suspects.iter().map(|it| (it.service.as_str(), it.probes[0])));
+        let listed: Vec<_> = suspects.iter().map(|it| (it.service.as_str(), it.probes[0])).collect();
         assert_eq!(listed, [("silent", CPU), ("loop", CPU), ("new-wait", WAITS), ("odd-pod", CPU)]);
     }
 
@@ -250,7 +252,7 @@ mod tests {
         add(&mut fleet, "new-and-idle", CPU, None, &[0.001]);
         add(&mut fleet, "slower", CPU, Some(1.0), &[1.2]);
         add(&mut fleet, "slower", WAITS, Some(1.0), &[1.3]);
-        let listed = Vec::from_iter(fleet.list_suspects().into_iter().map(|it| (it.service, it.probes)));
+        let listed: Vec<_> = fleet.list_suspects().into_iter().map(|it| (it.service, it.probes)).collect();
         assert_eq!(listed, ["slower", "new"].map(|service| (service.to_owned(), vec![CPU, WAITS])));
     }
 }

@@ -59,7 +59,9 @@ fn each_rule_finds_its_fault_and_not_the_repaired_program() {
 
 #[test]
 fn each_remedy_has_two_sentences() {
-    RULES.iter().for_each(|rule| assert_eq!(rule.remedy.split(". ").count(), 2, "{}", rule.name));
+    for rule in &RULES {
+        assert_eq!(rule.remedy.split(". ").count(), 2, "{}", rule.name);
+    }
 }
 
 #[test]

@@ -44,7 +44,9 @@ impl MatchedBuilds {
             names.extend((!of_build.is_empty()).then_some(of_build));
         }
         let mut functions = AnonymousFunctions::match_builds(&names);
-        vanished.iter().for_each(|name| functions.merge_file_of(name));
+        for name in &vanished {
+            functions.merge_file_of(name);
+        }
         Self { functions, names_by_version }
     }
 }

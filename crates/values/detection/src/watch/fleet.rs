@@ -177,10 +177,9 @@ impl ServiceUsageHistory {
     pub(crate) fn split_by_environment(&self) -> Vec<(String, Self)> {
         let differing = self.differing_labels();
         let mut groups = BTreeMap::<Vec<&str>, Vec<ProcessUsageHistory>>::new();
-        let names = Vec::from_iter(
-            WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_LOCATION_KINDS)
-                .filter(|name| differing.contains(name)),
-        );
+        let names: Vec<_> = WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_LOCATION_KINDS)
+            .filter(|name| differing.contains(name))
+            .collect();
         for process in &self.processes {
             let values = names.iter().map(|name| process.labels.value_or_empty(name)).collect();
             groups.entry(values).or_default().push(process.clone());
@@ -304,7 +303,7 @@ impl ServiceUsageHistory {
     pub(super) fn select(&self, process: &ProcessUsageHistory, labels: &[String]) -> Selector {
         let is_open = |name: &&String| self.selector.matchers().iter().all(|matcher| matcher.name() != *name);
         let version = Some(&self.version_label).filter(|name| !name.is_empty()).filter(is_open);
-        self.narrow(process, &Vec::from_iter(version.into_iter().chain(labels).map(String::as_str)))
+        self.narrow(process, &version.into_iter().chain(labels).map(String::as_str).collect::<Vec<_>>())
     }
 
     /// Returns a selector for the processes that have the same values as `process` for all labels in `names`.

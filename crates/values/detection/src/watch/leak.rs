@@ -91,7 +91,7 @@ pub type HeldAmountByInterval = BTreeMap<i64, f64>;
 /// innermost function outside the runtime is used.
 pub fn list_leak_candidates(merged_profiles: &Tree, merged_profile_count: u64) -> Vec<LeakCandidate> {
     let rank = |name: &str| 2 * u8::from(is_application_code(name)) + u8::from(!FrameKind::GoRuntime.includes(name));
-    let ranks = Vec::from_iter(merged_profiles.names().map(rank));
+    let ranks: Vec<_> = merged_profiles.names().map(rank).collect();
     // Walk the call tree, and record two things for each node. `calls` gets the node's parent and function name. `best` gets the function
     // to which the node's value is attributed, and that function's rank. It is the highest-ranking function on the stack: application code
     // ranks highest, and the runtime lowest.
@@ -258,10 +258,9 @@ impl LeakDetector {
         }
         let process_labels = service.distinguishing_label_names();
         let mut fleet = service.clone();
-        fleet
-            .processes
-            .iter_mut()
-            .for_each(|process| process.points.retain(|point| window.contains_ms(point.span.from_ms)));
+        for process in &mut fleet.processes {
+            process.points.retain(|point| window.contains_ms(point.span.from_ms));
+        }
         fleet.processes.retain(|process| !process.points.is_empty());
         fleet.processes.sort_by_key(ProcessUsageHistory::observed_time_range);
         let usage = fleet.average_resource_usage_in(window);
@@ -292,7 +291,7 @@ impl LeakDetector {
     /// of its points, and returns the memory or goroutine usage at that point.
     fn cut(&self, level: impl Fn(usize, &ProcessCostInInterval) -> f64) -> Vec<Uptime> {
         let uptimes = |(at, process): (usize, &ProcessUsageHistory)| {
-            cut_uptimes(at, &Vec::from_iter(process.points.iter().map(|point| (point.span, level(at, point)))))
+            cut_uptimes(at, &process.points.iter().map(|point| (point.span, level(at, point))).collect::<Vec<_>>())
         };
         self.fleet.processes.iter().enumerate().flat_map(uptimes).collect()
     }
@@ -302,7 +301,7 @@ impl LeakDetector {
     }
 
     fn snapshots(&self, uptime: &Uptime) -> [(ProfileSelection, u64); 3] {
-        let points = Vec::from_iter(self.points_of(uptime));
+        let points: Vec<_> = self.points_of(uptime).collect();
         // Skip the first and the last ten-minute interval, because they can include profiles from before or after a restart.
         [1, points.len() / 2 - 1, points.len() - 1 - SNAPSHOT_CELLS].map(|first| {
             let cells = &points[first..first + SNAPSHOT_CELLS];
@@ -385,8 +384,8 @@ impl LeakDetector {
         // A process can keep its labels across a restart, so restarts are inferred from drops in usage. A buffer that is emptied causes
         // such drops too. Assume a buffer if the time between drops is short and the usage does not rise steeply.
         let is_buffer = |uptime: &Uptime| uptime.restarts.contains(&true) && is_short(uptime) && !is_steep(uptime);
-        let rising =
-            Vec::from_iter(uptimes.iter().filter(|uptime| uptime.climb.keeps_rising(least) && !is_buffer(uptime)));
+        let rising: Vec<_> =
+            uptimes.iter().filter(|uptime| uptime.climb.keeps_rising(least) && !is_buffer(uptime)).collect();
         let sum = |of: fn(&Uptime) -> f64| rising.iter().copied().map(of).sum::<f64>();
         let rising_ms = sum(|uptime| uptime.span.length_ms() as f64);
         let is_common = rising_ms

@@ -70,7 +70,7 @@ pub fn find_cpu_outlier_processes(
     // The first pass tests the processes that use much more CPU than the median. The second pass has no such threshold, so it also tests
     // processes whose total CPU use looks normal.
     for must_be_odd in [true, false] {
-        let mut episodes = Vec::from_iter(groups.iter().flat_map(|group| find_episodes(group, must_be_odd)));
+        let mut episodes: Vec<_> = groups.iter().flat_map(|group| find_episodes(group, must_be_odd)).collect();
         episodes.sort_by_key(|(_, process, span)| {
             Reverse((
                 span.until_ms / USAGE_HISTORY_STEP_MS,
@@ -119,7 +119,9 @@ fn find_episodes(
     for cell in cells.into_values() {
         let Some(usual) = find_usual_cost(cell.iter().map(|(value, ..)| *value)) else { continue };
         let least = if must_be_odd { find_odd_cost(usual, EXTRA_MIN) } else { EXTRA_MIN };
-        cell.iter().filter(|usage| usage.0 >= least).for_each(|(_, at, span)| high.entry(*at).or_default().push(*span));
+        for (_, at, span) in cell.iter().filter(|usage| usage.0 >= least) {
+            high.entry(*at).or_default().push(*span);
+        }
     }
     let is_long = |span: &TimeRange| span.length_ms() >= HOUR_MS - USAGE_HISTORY_STEP_MS / 10;
     let newest = |spans| join_spans(spans, USAGE_HISTORY_STEP_MS / 2).into_iter().rfind(is_long);

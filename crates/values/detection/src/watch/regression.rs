@@ -219,7 +219,7 @@ impl Regression {
         let length_ms = if self.onset.cause == RegressionCause::Drift { DRIFT_SIDE_MS } else { DAY_MS };
         affected.retain(|(slice, _)| slice.span.until_ms + length_ms > until_ms);
         let (slices, growths): (Vec<&Slice>, Vec<CostGrowth>) = affected.into_iter().unzip();
-        let versions = BTreeSet::from_iter(slices.iter().map(|slice| &timeline.stages[slice.stage].version));
+        let versions: BTreeSet<_> = slices.iter().map(|slice| &timeline.stages[slice.stage].version).collect();
         // Measure which share of the environment's cost comes from the affected versions. Use only the last affected hour, so that an
         // earlier canary phase does not lower that share.
         let end = span_of(&slices).truncate_to_last_ms(SIDE_MS);

@@ -114,10 +114,9 @@ impl RegressionSearch {
             }
             scan.find_drift();
             let courses = scan.courses;
-            self.regressions
-                .iter_mut()
-                .zip(courses)
-                .for_each(|(regression, recovery_status)| regression.courses.extend(recovery_status));
+            for (regression, recovery_status) in self.regressions.iter_mut().zip(courses) {
+                regression.courses.extend(recovery_status);
+            }
         }
     }
 }
@@ -302,7 +301,7 @@ impl<'a> Scan<'a> {
     fn began_and_stays(&self, contrast: &Contrast<'_>, function: &str, after: &[&Slice]) -> bool {
         let excess_share =
             |column: &CostColumn| contrast.measure(function, column).actual_minus_expected() / column.total().max(1.0);
-        let shares = Vec::from_iter(after.iter().map(|slice| excess_share(&slice.column)));
+        let shares: Vec<_> = after.iter().map(|slice| excess_share(&slice.column)).collect();
         let slice_minutes = span_of(after).length_ms() as f64 / (after.len() as i64 * MINUTE_MS) as f64;
 
         // The first half of the warm-up is too busy to show the absence of a cost.

@@ -65,7 +65,9 @@ impl Storage {
         }
         sums.sort_unstable();
         let mut tree = Tree::new();
-        sums.into_iter().filter(|(_, sum)| *sum > 0).for_each(|(stack, sum)| tree.add(stack.split(';'), sum));
+        for (stack, sum) in sums.into_iter().filter(|(_, sum)| *sum > 0) {
+            tree.add(stack.split(';'), sum);
+        }
         tree
     }
 

@@ -22,16 +22,20 @@ impl CallGraph {
     pub(super) fn unroll_circles(&mut self) -> Vec<usize> {
         let (order, parents) = self.callers_first();
         let mut ranks = vec![0; order.len()];
-        order.iter().enumerate().for_each(|(rank, at)| ranks[*at] = rank);
-        let mut closing = Vec::from_iter(self.calls.extract_if(.., |call| ranks[call.caller] >= ranks[call.callee]));
+        for (rank, at) in order.iter().enumerate() {
+            ranks[*at] = rank;
+        }
+        let mut closing: Vec<_> = self.calls.extract_if(.., |call| ranks[call.caller] >= ranks[call.callee]).collect();
         closing.retain(|call| call.caller != call.callee);
         let mut incoming = self.outside.clone();
-        self.calls.iter().for_each(|call| incoming[call.callee] += call.weight);
+        for call in &self.calls {
+            incoming[call.callee] += call.weight;
+        }
         // `closing` holds the calls that complete a cycle. Their cost can be too high, because some profilers count recursive calls again
         // at each level. So cap each at its caller's total cost minus the caller's self cost.
-        closing
-            .iter_mut()
-            .for_each(|call| call.weight = call.weight.min(incoming[call.caller] - self.own[call.caller] as f64));
+        for call in &mut closing {
+            call.weight = call.weight.min(incoming[call.caller] - self.own[call.caller] as f64);
+        }
         closing.sort_by(|a, b| b.weight.total_cmp(&a.weight));
         closing.truncate(CIRCLES_MAX);
         let ranks = self.rank(&order, &closing, &incoming);
@@ -40,11 +44,11 @@ impl CallGraph {
         // Unrolling copies the cycle's functions, and moves some of their outgoing calls to the copies. Only calls to functions of a still
         // higher rank may move. The deepest cycle has the fewest such calls available, so it must get them before another cycle takes them.
         closing.sort_by_key(|call| std::cmp::Reverse(ranks[call.caller]));
-        let mut originals = Vec::from_iter(0..order.len());
+        let mut originals: Vec<_> = (0..order.len()).collect();
         let mut added = Vec::new();
         for Call { caller: last, callee: first, weight: mut left } in closing {
-            let circle =
-                Vec::from_iter(std::iter::successors(parents[last], |at| parents[*at].filter(|_| *at != first)));
+            let circle: Vec<_> =
+                std::iter::successors(parents[last], |at| parents[*at].filter(|_| *at != first)).collect();
             let mut caller = last;
             for &original in circle.iter().rev().take(COPIES_MAX) {
                 if left < 1.0 {
@@ -66,7 +70,7 @@ impl CallGraph {
         let range = self.calls_of(original);
         let own = self.own[original].max(0);
         let movable = self.calls[range].iter_mut().filter(|call| call.weight > 0.0 && is_movable(call.callee));
-        let movable = Vec::from_iter(movable.take(CALLEES_MAX));
+        let movable: Vec<_> = movable.take(CALLEES_MAX).collect();
         let there = own as f64 + movable.iter().map(|call| call.weight).sum::<f64>();
         let share = (wanted / there).min(1.0);
         for call in movable {
@@ -87,13 +91,15 @@ impl CallGraph {
     fn rank(&self, order: &[usize], closing: &[Call], incoming: &[f64]) -> Vec<usize> {
         let mut leads_back = vec![false; order.len()];
         let mut waiting = vec![0_usize; order.len()];
-        closing.iter().for_each(|call| leads_back[call.caller] = true);
+        for call in closing {
+            leads_back[call.caller] = true;
+        }
         for call in order.iter().rev().flat_map(|at| &self.calls[self.calls_of(*at)]) {
             leads_back[call.caller] |= leads_back[call.callee];
             waiting[call.callee] += 1;
         }
         let entry = |at: usize, since: usize| (leads_back[at], incoming[at] as u64, since, at);
-        let mut ready = BinaryHeap::from_iter(order.iter().filter(|at| waiting[**at] == 0).map(|at| entry(*at, 0)));
+        let mut ready: BinaryHeap<_> = order.iter().filter(|at| waiting[**at] == 0).map(|at| entry(*at, 0)).collect();
         let mut ranks = vec![0; order.len()];
         let mut next = 0;
         while let Some((.., at)) = ready.pop() {

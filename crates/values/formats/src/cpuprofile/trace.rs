@@ -112,8 +112,8 @@ pub(crate) fn series(
     let (service, _) = SuffixProfileType::split_suffix(&source.app.app);
     let mut series = SeriesList::new(limits);
     let mut names = HashMap::new();
-    let files = Vec::from_iter(trace.profiles.into_values().map(|profile| (profile.thread, profile.into_file())));
-    let spans = Vec::from_iter(files.iter().filter_map(|(_, file)| file.find_span_ns(1.0)));
+    let files: Vec<_> = trace.profiles.into_values().map(|profile| (profile.thread, profile.into_file())).collect();
+    let spans: Vec<_> = files.iter().filter_map(|(_, file)| file.find_span_ns(1.0)).collect();
     let span_ns = (!spans.is_empty()).then(|| crate::join_thread_spans(&spans));
     for (_, (thread, file)) in files.iter().enumerate().filter(|(at, _)| !is_repeated(&files, *at)) {
         let thread = trace.thread_names.get(thread).map_or("thread", |name| &name.0);

@@ -194,7 +194,7 @@ impl Samples<'_> {
     /// Returns the mean time between samples. The file states only the requested interval, which a busy machine does not keep.
     pub(super) fn measure_interval_ms(&self, file: &File<'_>) -> f64 {
         let stated = file.interval_ms();
-        let times = Vec::from_iter(self.times());
+        let times: Vec<_> = self.times().collect();
         let Some(last) = times.len().checked_sub(1).filter(|last| *last >= 3) else { return stated };
         // A sample with the weight 3 stands for 3 intervals. Some profilers put the timestamp at the start of those intervals, others at
         // the end. So only one of the first and the last sample counts, and the one with the smaller weight is chosen.
@@ -209,7 +209,7 @@ impl Samples<'_> {
     fn sum_sampled_ms(&self, times: &[f64], file: &File<'_>) -> f64 {
         let gap_before = |at: usize| times[at] - times[at - 1];
         let intervals_before = |at: usize| self.weight_at(at - 1).max(self.weight_at(at));
-        let mut lengths = Vec::from_iter((1..times.len()).map(|at| gap_before(at) / intervals_before(at)));
+        let mut lengths: Vec<_> = (1..times.len()).map(|at| gap_before(at) / intervals_before(at)).collect();
         let middle = lengths.len() / 2;
         let (_, median, _) = lengths.select_nth_unstable_by(middle, f64::total_cmp);
         let usual = median.max(file.interval_ms());

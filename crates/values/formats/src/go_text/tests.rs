@@ -71,11 +71,15 @@ proptest! {
         let mut id = 0;
         for (stack, count) in &stacks {
             writeln!(profile, "{count} @ 0x1").unwrap();
-            stack.iter().for_each(|name| writeln!(profile, "#\t0x1\t{name}+0x1f\t\ta.go:3").unwrap());
+            for name in stack.iter() {
+                writeln!(profile, "#\t0x1\t{name}+0x1f\t\ta.go:3").unwrap();
+            }
             for _ in 0..*count {
                 id += 1;
                 writeln!(dump, "\ngoroutine {id} [select]:").unwrap();
-                stack.iter().for_each(|name| writeln!(dump, "{name}(0x1)\n\ta.go:3 +0x1f").unwrap());
+                for name in stack.iter() {
+                    writeln!(dump, "{name}(0x1)\n\ta.go:3 +0x1f").unwrap();
+                }
             }
         }
         let total: i64 = own_costs(&decode_any_format(&dump).unwrap().series)["goroutines:goroutine:count"].values().sum();

@@ -330,7 +330,9 @@ impl Chunk {
         let mut header = b"FLR\0\0\x02\0\0".to_vec();
         let offsets = [size as i64, pools as i64, (pools + constants.len()) as i64];
         let clock = [self.start_ns, DURATION_NS, 0, self.ticks_per_s];
-        offsets.iter().chain(&clock).for_each(|number| header.extend(number.to_be_bytes()));
+        for number in offsets.iter().chain(&clock) {
+            header.extend(number.to_be_bytes());
+        }
         header.extend([0, 0, 0, 1]);
         [header, self.events, constants, metadata].concat()
     }
@@ -350,7 +352,9 @@ fn element(texts: &mut Vec<String>, name: &str, attributes: &[(&str, &str)], chi
         out.extend([at(key), at(value)].concat());
     }
     out.extend(varint(children.len() as u64));
-    children.iter().for_each(|child| out.extend(child));
+    for child in children {
+        out.extend(child);
+    }
     out
 }
 
@@ -396,7 +400,9 @@ pub(crate) fn summary(series: &IncomingSeries) -> Summary {
             (2, WIRE_TYPE_LENGTH_DELIMITED) => {
                 let [stack, values] = numbers(reader.bytes().unwrap(), &[1, 2]).try_into().unwrap();
                 sums.resize(values.len(), 0);
-                sums.iter_mut().zip(values).for_each(|(sum, value)| *sum += value);
+                for (sum, value) in sums.iter_mut().zip(values) {
+                    *sum += value;
+                }
                 out.samples += 1;
                 out.stackless += usize::from(stack.is_empty());
             }

@@ -155,7 +155,9 @@ fn skip_field(reader: &mut Reader<'_>, field: &Field, classes: &Classes, depth: 
             Kind::Inline(_) if depth >= DEPTH_MAX => return invalid_recording("its classes are nested too deeply"),
             Kind::Inline(id) => {
                 let Some(class) = classes.0.get(&id) else { return invalid_recording("a field has an unknown class") };
-                class.fields.iter().try_for_each(|field| skip_field(reader, field, classes, depth + 1))?;
+                for field in &class.fields {
+                    skip_field(reader, field, classes, depth + 1)?;
+                }
             }
         }
     }

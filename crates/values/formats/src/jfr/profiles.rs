@@ -197,7 +197,9 @@ impl<'a> Profiles<'a> {
             // location ids are never 0.
             bytes.resize(4 * (locations.len() + 1), 0);
             let places = locations.iter().zip(bytes.as_chunks_mut().0);
-            places.for_each(|(location, place): (&LocationId, &mut [u8; 4])| *place = location.0.to_le_bytes());
+            for (location, place) in places {
+                *place = location.0.to_le_bytes();
+            }
             bytes.extend(labels.iter().flat_map(|(key, value)| [key.to_le_bytes(), value.to_le_bytes()]).flatten());
             match samples.entry(xxh3_128(&bytes)) {
                 Entry::Occupied(known) => writer.add_to_sample(*known.get(), values),

@@ -212,7 +212,9 @@ mod tests {
         ];
         for (told, cpu, wall, counted) in cases {
             let mut settings = Settings::default();
-            told.iter().for_each(|(class, name, value)| settings.set(class, name, value));
+            for (class, name, value) in *told {
+                settings.set(class, name, value);
+            }
             assert_eq!(
                 (settings.cpu_ns(), settings.wall_ns(), settings.events_per_sample()),
                 (*cpu, *wall, *counted),

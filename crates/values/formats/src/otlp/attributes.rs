@@ -182,7 +182,9 @@ pub(super) fn check_value(tables: &Dictionary<'_>, value: Option<&AnyValue>) -> 
     let index = value.string_value_strindex.unwrap_or_default();
     check_index("string_value_strindex", index, tables.string_table.len())?;
     let elements = value.array_value.iter().flat_map(|array| &array.values);
-    elements.map(Some).try_for_each(|value| check_value(tables, value))?;
+    for value in elements.map(Some) {
+        check_value(tables, value)?;
+    }
     check(tables, value.kvlist_value.iter().flat_map(|map| &map.values))
 }
 

@@ -57,20 +57,20 @@ impl<'a> Entries<'a> {
             attributes::check_value(tables, attribute.value.as_ref())?;
             Ok(1 + attributes::bytes(tables, attribute.key_strindex, attribute.value.as_ref()) / ATTRIBUTE_BYTES_UNIT)
         };
-        let attributes = Vec::from_iter(tables.attribute_table.iter().map(attribute));
+        let attributes: Vec<_> = tables.attribute_table.iter().map(attribute).collect();
 
         let mapping = |mapping: &Mapping| -> Weight {
             check_index("filename_strindex", mapping.filename_strindex, strings)?;
             weigh_all("attribute_indices", &mapping.attribute_indices, &attributes).map(|_| 0)
         };
-        let mappings = Vec::from_iter(tables.mapping_table.iter().map(mapping));
+        let mappings: Vec<_> = tables.mapping_table.iter().map(mapping).collect();
 
         let function = |function: &Function| -> Weight {
             let indexes = [function.name_strindex, function.system_name_strindex, function.filename_strindex];
             check_indexes("a string index of a function", &indexes, strings)?;
             Ok(0)
         };
-        let functions = Vec::from_iter(tables.function_table.iter().map(function));
+        let functions: Vec<_> = tables.function_table.iter().map(function).collect();
 
         let location = |location: Location<'_>| -> Weight {
             weigh_all("mapping_index", &[location.mapping_index], &mappings)?;
@@ -79,7 +79,7 @@ impl<'a> Entries<'a> {
             }
             Ok(1 + location.lines.len())
         };
-        let locations = Vec::from_iter(tables.locations().map(location));
+        let locations: Vec<_> = tables.locations().map(location).collect();
 
         let stack = |stack: &[i32]| -> Weight {
             let weight = weigh_all("location_indices", stack, &locations)?;

@@ -293,7 +293,9 @@ impl<'a> ProfileConverter<'a> {
                 Some(interpreter) => self.interpreter_mapping(interpreter, named.count > 0)?,
                 None => self.mapping(&location, named.flags)?,
             };
-            location.lines.iter().try_for_each(|line| self.copy_function(line.function_index))?;
+            for line in location.lines {
+                self.copy_function(line.function_index)?;
+            }
             let functions = &self.copies.functions;
             let lines = location.lines.iter().filter_map(|line| Some((functions.get(line.function_index)?, line.line)));
             self.out.add_location(mapping, location.address, lines)?;

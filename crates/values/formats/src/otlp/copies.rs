@@ -54,7 +54,9 @@ impl LocationNumbers {
     pub(super) fn assign<'a>(&mut self, stacks: impl Iterator<Item = &'a [i32]>) {
         let last_count = self.count();
         let (ids, indexes) = (&mut self.ids[..], &mut self.indexes[..]);
-        indexes[..last_count].iter().for_each(|index| ids[*index as usize] = Self::UNUSED);
+        for index in &indexes[..last_count] {
+            ids[*index as usize] = Self::UNUSED;
+        }
         self.counts.clear();
         let mut count = 0;
         for stack in stacks {

@@ -74,8 +74,12 @@ pub(super) struct Events {
 impl Events {
     pub(super) fn new(values: &[i64], timestamps: &[u64]) -> Self {
         let mut events = Self::default();
-        values.iter().for_each(|value| events.add_value(*value));
-        timestamps.iter().for_each(|timestamp| events.add_timestamp(*timestamp));
+        for value in &values {
+            events.add_value(*value);
+        }
+        for timestamp in timestamps {
+            events.add_timestamp(*timestamp);
+        }
         events
     }
 
@@ -187,7 +191,9 @@ fn scan_timestamps(
 ) -> Result<(), ProtobufErrorMessage> {
     let bytes = if wire_type == WIRE_TYPE_FIXED64 { entry.take(8)? } else { entry.nested_message(wire_type)?.rest };
     let (timestamps, []) = bytes.as_chunks::<8>() else { return Err("a timestamp is cut off") };
-    timestamps.iter().for_each(|timestamp| events.add_timestamp(u64::from_le_bytes(*timestamp)));
+    for timestamp in timestamps {
+        events.add_timestamp(u64::from_le_bytes(*timestamp));
+    }
     Ok(())
 }
 

@@ -180,7 +180,7 @@ fn threads_that_start_late_have_the_time_of_the_whole_recording() {
     let series = series(file(&threads).as_bytes(), &source("s"), limits()).unwrap();
     let heads = series.iter().map(|one| crate::tests::frames(one).remove(0));
     assert_eq!(
-        Vec::from_iter(heads.map(|head| (head.time_ns, head.duration_ns))),
+        heads.map(|head| (head.time_ns, head.duration_ns)).collect::<Vec<_>>(),
         [(source("s").from_ns, 24_000_000); 3]
     );
 }

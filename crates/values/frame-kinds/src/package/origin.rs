@@ -175,7 +175,9 @@ mod tests {
     use super::*;
 
     fn check(origin: CodeOrigin, functions: &[&str]) {
-        functions.iter().for_each(|function| assert_eq!(origin_of(function), origin, "{function}"));
+        for function in functions {
+            assert_eq!(origin_of(function), origin, "{function}");
+        }
     }
 
     #[test]

@@ -268,7 +268,9 @@ impl<'a> Translator<'a> {
         let text = &self.rest[1..];
         let (inside, after) =
             text.split_once("\\E").map_or((text, text.len()), |(inside, _)| (inside, inside.len() + 1));
-        inside.chars().for_each(|char| self.literal(char));
+        for char in inside.chars() {
+            self.literal(char);
+        }
         self.rest = if after == text.len() { "E" } else { &text[after..] };
     }
 
@@ -428,8 +430,12 @@ mod tests {
 
     fn check(pattern: &str, matching: &[&str], others: &[&str]) {
         let compiled = Pattern::compile(pattern).unwrap_or_else(|error| panic!("{pattern}: {error}"));
-        matching.iter().for_each(|text| assert!(compiled.is_match(text), "{pattern} must match {text:?}"));
-        others.iter().for_each(|text| assert!(!compiled.is_match(text), "{pattern} must not match {text:?}"));
+        for text in matching {
+            assert!(compiled.is_match(text), "{pattern} must match {text:?}");
+        }
+        for text in others {
+            assert!(!compiled.is_match(text), "{pattern} must not match {text:?}");
+        }
     }
 
     #[test]

@@ -103,8 +103,14 @@ mod tests {
             let values = values.iter().map(|(value, shift)| value >> shift);
             let mut ours = vec![7];
             let mut theirs = vec![7];
-            VarintWriter::append(&mut ours, |out| values.clone().for_each(|value| out.put(value)));
-            values.for_each(|value| prost::encoding::encode_varint(value, &mut theirs));
+            VarintWriter::append(&mut ours, |out| {
+                for value in values.clone() {
+                    out.put(value);
+                }
+            });
+            for value in values {
+                prost::encoding::encode_varint(value, &mut theirs);
+            }
             prop_assert_eq!(ours, theirs);
         }
 
@@ -115,9 +121,21 @@ mod tests {
             let mut irregular = Vec::new();
             let mut short = Vec::new();
             let mut plain = Vec::new();
-            VarintWriter::append(&mut irregular, |out| values.clone().for_each(|value| out.put_signed_branchless(value)));
-            VarintWriter::append(&mut short, |out| values.clone().for_each(|value| out.put_signed_short(value)));
-            VarintWriter::append(&mut plain, |out| values.for_each(|value| out.put_signed(value)));
+            VarintWriter::append(&mut irregular, |out| {
+                for value in values.clone() {
+                    out.put_signed_branchless(value);
+                }
+            });
+            VarintWriter::append(&mut short, |out| {
+                for value in values.clone() {
+                    out.put_signed_short(value);
+                }
+            });
+            VarintWriter::append(&mut plain, |out| {
+                for value in values {
+                    out.put_signed(value);
+                }
+            });
             prop_assert_eq!(&irregular, &plain);
             prop_assert_eq!(&short, &plain);
         }

@@ -33,7 +33,9 @@ impl ProfileFrame {
             self.encode_groups(out);
             self.encode_samples(out);
         });
-        self.sample_spans.iter().for_each(|span| out.extend_from_slice(&span.to_le_bytes()));
+        for span in &self.sample_spans {
+            out.extend_from_slice(&span.to_le_bytes());
+        }
         out.extend_from_slice(self.sample_traces.as_flattened());
     }
 

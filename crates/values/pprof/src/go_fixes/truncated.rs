@@ -125,7 +125,9 @@ impl<'a> Windows<'a> {
         // Few different locations are outermost in a stack. Ruling out the others by their lowest bits saves hashing most sequences.
         let mut may_be_outermost = [false; 1024];
         let slot = |key: &Key| key[KEY - 1] as usize % 1024;
-        self.windows.iter().for_each(|window| may_be_outermost[slot(key(window, 0))] = true);
+        for window in &self.windows {
+            may_be_outermost[slot(key(window, 0))] = true;
+        }
         for shift in (1..=SHIFT_MAX).rev() {
             for (group, window) in groups().filter(|(_, window)| may_be_outermost[slot(key(window, shift))]) {
                 let Some(first) = wanted.find(key(window, shift), ends_in(key(window, shift))) else { continue };

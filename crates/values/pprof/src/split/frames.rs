@@ -188,14 +188,18 @@ impl FrameWriter {
         let most = split.sets.iter().map(|set| set.group as usize + 1).max().unwrap_or(0);
         let mut series_of_group = vec![ABSENT; most];
         for (number, groups) in series.clone().enumerate() {
-            groups.iter().for_each(|group| series_of_group[*group as usize] = number as u32);
+            for group in groups {
+                series_of_group[*group as usize] = number as u32;
+            }
         }
         let series_of = |set: &u32| series_of_group[split.sets[*set as usize].group as usize];
         let series = series.count();
         let mut starts = vec![0; series + 1];
         let mut sets = vec![0; series];
         let known = split.sets.iter().map(|set| series_of_group[set.group as usize]);
-        known.filter(|at| *at != ABSENT).for_each(|at| sets[at as usize] += 1);
+        for at in known.filter(|at| *at != ABSENT) {
+            sets[at as usize] += 1;
+        }
         self.order.clear();
         // Fast path for the usual case that all samples belong to one series.
         if sets == [split.sets.len() as u32] {

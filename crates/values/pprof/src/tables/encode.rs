@@ -30,8 +30,12 @@ struct Encoder<'a> {
 impl Encoder<'_> {
     fn run(mut self) -> Vec<u8> {
         let profile = &self.tables.profile;
-        profile.sample_types.iter().for_each(|value_type| self.value_type(1, *value_type));
-        profile.samples.iter().for_each(|sample| self.sample(sample));
+        for value_type in &profile.sample_types {
+            self.value_type(1, *value_type);
+        }
+        for sample in &profile.samples {
+            self.sample(sample);
+        }
         for m in &profile.mappings {
             let filename = m.filename as u64;
             let build_id = m.build_id as u64;
@@ -41,12 +45,16 @@ impl Encoder<'_> {
             let [start, limit, offset] = place;
             self.row(3, &[m.id, start, limit, offset, filename, build_id, functions, filenames, lines, inlined]);
         }
-        profile.locations.iter().for_each(|location| self.location(location));
+        for location in &profile.locations {
+            self.location(location);
+        }
         for f in &profile.functions {
             self.row(5, &[f.id, f.name as u64, f.system_name as u64, f.filename as u64, f.start_line as u64]);
         }
         let texts = StringBuffers { message: &self.tables.texts, rewritten: &[] };
-        profile.strings.iter().for_each(|span| put_bytes(&mut self.out, 6, texts.get(*span)));
+        for span in &profile.strings {
+            put_bytes(&mut self.out, 6, texts.get(*span));
+        }
         put_int(&mut self.out, 9, profile.time_nanos as u64);
         put_int(&mut self.out, 10, profile.duration_nanos as u64);
         if profile.period_type != RawValueType::default() {
@@ -87,12 +95,14 @@ impl Encoder<'_> {
         let profile = &self.tables.profile;
         self.scratch.clear();
         self.inner.clear();
-        profile.stack_locations[sample.locations()]
-            .iter()
-            .for_each(|at| put_varint(&mut self.inner, u64::from(*at) + 1));
+        for at in &profile.stack_locations[sample.locations()] {
+            put_varint(&mut self.inner, u64::from(*at) + 1);
+        }
         put_bytes(&mut self.scratch, 1, &self.inner);
         self.inner.clear();
-        profile.values[sample.values()].iter().for_each(|value| put_varint(&mut self.inner, *value as u64));
+        for value in &profile.values[sample.values()] {
+            put_varint(&mut self.inner, *value as u64);
+        }
         put_bytes(&mut self.scratch, 2, &self.inner);
         for label in &profile.labels[sample.labels()] {
             self.inner.clear();

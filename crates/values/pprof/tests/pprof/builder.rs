@@ -83,7 +83,9 @@ fn nothing_is_no_bytes() {
 fn encoded_partials_merge() {
     let parts = ["a;b 1\na;c 2", "a;c 3\nx > y;z 4", ""];
     let mut merged = PprofBuilder::new();
-    parts.iter().for_each(|part| merged.merge_encoded(&built(part).encode(None)).unwrap());
+    for part in &parts {
+        merged.merge_encoded(&built(part).encode(None)).unwrap();
+    }
     assert_eq!(folded(&merged), folded(&built(&parts.join("\n"))));
 }
 
@@ -165,7 +167,7 @@ fn pgo_keeps_leaves_and_aggregates_callees() {
 #[test]
 fn the_call_tree_has_the_stacks_with_their_inlined_frames() {
     let stacks = built("main;a > leaf 10\nmain;b 30").to_call_tree().folded_stacks();
-    assert_eq!(Vec::from_iter(stacks), [("main;a;leaf".to_owned(), 10), ("main;b".to_owned(), 30)]);
+    assert_eq!(stacks.into_iter().collect::<Vec<_>>(), [("main;a;leaf".to_owned(), 10), ("main;b".to_owned(), 30)]);
 }
 
 fn folded_text() -> impl Strategy<Value = String> {
@@ -179,7 +181,9 @@ proptest! {
     fn merging_does_not_depend_on_parts_or_order(a in folded_text(), b in folded_text(), c in folded_text()) {
         let merge = |parts: &[&PprofBuilder]| {
             let mut merged = PprofBuilder::new();
-            parts.iter().for_each(|part| merged.merge_encoded(&part.encode(None)).unwrap());
+            for part in parts.iter() {
+                merged.merge_encoded(&part.encode(None)).unwrap();
+            }
             merged
         };
         let a = &built(&a);

@@ -78,7 +78,9 @@ fn short_and_long_bytes_are_damaged() {
 
 /// Follows every index that a reader would use, and panics if one is out of range.
 pub(crate) fn walk(frame: &ProfileFrame) {
-    frame.strings.iter().for_each(drop);
+    for text in frame.strings.iter() {
+        std::hint::black_box(text);
+    }
     let texts = [frame.service_name, frame.name, frame.period_type.kind, frame.period_type.unit];
     assert!(texts.iter().all(|at| frame.strings.get(*at).len() < 1000));
     for location in &frame.locations {
@@ -94,7 +96,9 @@ pub(crate) fn walk(frame: &ProfileFrame) {
     }
     for group in &frame.groups {
         let _ = &frame.sample_stacks[group.samples_start as usize..group.samples_end as usize];
-        (0..frame.sample_types.len()).for_each(|at| drop(flamelake_pprof::series_labels(frame, group, at)));
+        for at in 0..frame.sample_types.len() {
+            drop(flamelake_pprof::series_labels(frame, group, at));
+        }
     }
     assert_eq!(frame.sample_values.len(), frame.sample_stacks.len() * frame.sample_types.len());
 }

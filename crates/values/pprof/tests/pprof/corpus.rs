@@ -70,12 +70,16 @@ fn values_are_kept() {
         let columns = theirs.sample_type.len();
         let mut expected = vec![0i64; columns];
         for sample in &theirs.sample {
-            expected.iter_mut().zip(&sample.value).for_each(|(sum, value)| *sum += (*value).max(0));
+            for (sum, value) in expected.iter_mut().zip(&sample.value) {
+                *sum += (*value).max(0);
+            }
         }
         let mut found = vec![0i64; columns];
         for frame in all_frames(&bytes) {
             for values in frame.sample_values.chunks(columns) {
-                found.iter_mut().zip(values).for_each(|(sum, value)| *sum += value);
+                for (sum, value) in found.iter_mut().zip(values) {
+                    *sum += value;
+                }
             }
         }
         assert_eq!(found, expected, "{name}");
@@ -187,7 +191,9 @@ fn by_names(frame: &ProfileFrame) -> BTreeMap<String, Vec<i64>> {
     for (stack, values) in meaning(frame) {
         let stack = stack.split(';').map(name).collect::<Vec<_>>().join(";");
         let sums = named.entry(stack).or_insert_with(|| vec![0; values.len()]);
-        sums.iter_mut().zip(values).for_each(|(sum, value)| *sum += value);
+        for (sum, value) in sums.iter_mut().zip(values) {
+            *sum += value;
+        }
     }
     named
 }

@@ -124,7 +124,9 @@ fn fuzz_pprof_push() {
             ((labels, span, trace, words), values)
         });
         assert_eq!(meaning, wanted.collect());
-        frames.iter().for_each(round_trip);
+        for frame in frames.iter() {
+            round_trip(frame);
+        }
     });
 }
 
@@ -161,7 +163,9 @@ fn fuzz_go_repair() {
         let columns = frames.first().map_or(1, |frame| frame.sample_types.len().max(1));
         let mut totals = vec![0_i64; columns];
         for values in frames.iter().flat_map(|frame| frame.sample_values.chunks(columns)) {
-            totals.iter_mut().zip(values).for_each(|(total, value)| *total = total.wrapping_add(*value));
+            for (total, value) in totals.iter_mut().zip(values) {
+                *total = total.wrapping_add(*value);
+            }
         }
         totals
     };
@@ -172,7 +176,9 @@ fn fuzz_go_repair() {
         let as_sent = plain.decode_to_profile_frames(bytes, &spy(), &limits, ID);
         assert_eq!(repaired.is_ok(), as_sent.is_ok());
         let (Ok(repaired), Ok(as_sent)) = (repaired, as_sent) else { return };
-        repaired.iter().for_each(round_trip);
+        for frame in repaired.iter() {
+            round_trip(frame);
+        }
         let sent = Profile::decode(plain.bytes_to_hash_for_id()).expect("we read it");
         let is_whole = as_sent.iter().map(|frame| frame.sample_stacks.len()).sum::<usize>() == sent.sample.len();
         if is_whole && has_distinct_ids(&sent) {

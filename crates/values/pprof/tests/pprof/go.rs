@@ -113,7 +113,7 @@ fn stacks_that_were_cut_at_128_frames_are_completed() {
             .add_sample(&chain(128, 1), &[2])
             .add_sample(&chain(128, 50), &[4]);
         let found = fixed(profile);
-        let lines = Vec::from_iter(found.lines());
+        let lines: Vec<_> = found.lines().collect();
         assert!(lines.contains(&&*format!("{} 2", chain(131, 1))), "{sample_type:?}: {found}");
         assert!(lines.contains(&&*format!("{} 4", chain(128, 50))), "{sample_type:?}: {found}");
     }

@@ -156,7 +156,9 @@ impl Profile {
     /// Counts the entries of the function table by name, to detect duplicates.
     pub(crate) fn functions(&self) -> BTreeMap<String, usize> {
         let mut names = BTreeMap::new();
-        self.function.iter().for_each(|function| *names.entry(self.text(function.name)).or_default() += 1);
+        for function in &self.function {
+            *names.entry(self.text(function.name)).or_default() += 1;
+        }
         names
     }
 }

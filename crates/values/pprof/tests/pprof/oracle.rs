@@ -113,7 +113,9 @@ pub(crate) fn expected(profile: &Profile) -> Meaning {
         }
         let (labels, span, trace) = labels(profile, sample);
         let sums = meaning.entry((labels, span, trace, words)).or_insert_with(|| vec![0; sample.value.len()]);
-        sums.iter_mut().zip(&sample.value).for_each(|(sum, value)| *sum += (*value).max(0));
+        for (sum, value) in sums.iter_mut().zip(&sample.value) {
+            *sum += (*value).max(0);
+        }
     }
     meaning
 }
@@ -146,7 +148,7 @@ fn labels(profile: &Profile, sample: &Sample) -> (Vec<(String, String)>, u64, [u
     // If a sample has several ids, the last one wins. Numeric ids sort after string ids, in the
     // order of their first use.
     let all = || profile.sample.iter().flat_map(|sample| &sample.label);
-    let mut sorted = Vec::from_iter(&sample.label);
+    let mut sorted: Vec<_> = sample.label.iter().collect();
     sorted.sort_by_key(|it| (it.key, all().position(|first| it.str == 0 && first == *it), it.str));
     for label in sorted {
         let key = profile.text(label.key);
@@ -171,7 +173,9 @@ fn labels(profile: &Profile, sample: &Sample) -> (Vec<(String, String)>, u64, [u
     labels.sort();
     labels.dedup();
     let mut of_name: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    labels.into_iter().for_each(|(name, value)| of_name.entry(name).or_default().push(value));
+    for (name, value) in labels {
+        of_name.entry(name).or_default().push(value);
+    }
     (of_name.into_iter().map(|(name, values)| (name, values.join(","))).collect(), span, trace)
 }
 
@@ -190,7 +194,9 @@ pub(crate) fn found(frames: &[ProfileFrame]) -> Meaning {
                 let trace = frame.sample_traces.get(at).copied().unwrap_or([0; 16]);
                 let sums = meaning.entry((labels.clone(), span, trace, words)).or_insert_with(|| vec![0; columns]);
                 let values = &frame.sample_values[at * columns..(at + 1) * columns];
-                sums.iter_mut().zip(values).for_each(|(sum, value)| *sum += value);
+                for (sum, value) in sums.iter_mut().zip(values) {
+                    *sum += value;
+                }
             }
         }
     }
@@ -268,7 +274,9 @@ proptest! {
         }
         let mut decoder = ProfileDecoder::new();
         if let Ok(frames) = decoder.decode_to_profile_frames(&bytes, &spy(), &limits(), ID) {
-            frames.iter().for_each(|frame| drop(text(frame)));
+            for frame in frames.iter() {
+                drop(text(frame));
+            }
         }
         // Skipping validation must not cause a panic either, because the query path scans profiles without validating them.
         if decoder.decode(&bytes, 0).is_ok() {

@@ -143,7 +143,9 @@ fn groups_that_end_equal_are_merged() {
     let mut split = decoder.group_samples_by_labels(&sent_labels).unwrap();
     // Simulate relabel rules: drop a group and drop a label.
     split.groups.retain(|group| !group.labels.iter().any(|(_, value)| value == "gone"));
-    split.groups.iter_mut().for_each(|group| group.labels.retain(|(name, _)| name != "pod"));
+    for group in &mut split.groups {
+        group.labels.retain(|(name, _)| name != "pod");
+    }
     let frames = decoder.build_profile_frames_for_ingesters(&split, ID).unwrap();
     assert_eq!(text(&frames[0]), "a 3\na 4 span=9\nb 3");
 }

@@ -126,7 +126,9 @@ pub(crate) fn meaning(frame: &ProfileFrame) -> BTreeMap<String, Vec<i64>> {
     for (at, stack) in frame.sample_stacks.iter().enumerate() {
         let sums = meaning.entry(stack_text(frame, *stack)).or_insert_with(|| vec![0; columns]);
         let values = &frame.sample_values[at * columns..(at + 1) * columns];
-        sums.iter_mut().zip(values).for_each(|(sum, value)| *sum += value);
+        for (sum, value) in sums.iter_mut().zip(values) {
+            *sum += value;
+        }
     }
     meaning
 }

@@ -34,7 +34,9 @@ impl PprofAccumulator for Stacks {
         match profile {
             b"damaged" => Err("no stacks".to_owned()),
             stacks => {
-                stacks.iter().for_each(|stack| *self.0.entry(*stack).or_default() += 1);
+                for stack in stacks {
+                    *self.0.entry(*stack).or_default() += 1;
+                }
                 Ok(())
             }
         }
@@ -168,7 +170,9 @@ fn merged(
     parts: impl IntoIterator<Item = PartialAnswer>,
 ) -> Result<PartialAnswer, StatusError> {
     let mut merger = QueryResultMerger::<Stacks>::with_size_limits(query, bounds);
-    parts.into_iter().try_for_each(|part| merger.add(part))?;
+    for part in parts {
+        merger.add(part)?;
+    }
     merger.finish()
 }
 
@@ -312,7 +316,9 @@ fn what_is_no_part_of_the_answer_is_a_fault_of_ours() {
 #[test]
 fn gaps_are_named_once() {
     let mut merger = QueryResultMerger::<Stacks>::new(&queries()[0], u64::MAX);
-    ["block b", "block a", "block b"].into_iter().for_each(|note| merger.record_unreadable_data(note.to_owned()));
+    for note in ["block b", "block a", "block b"] {
+        merger.record_unreadable_data(note.to_owned());
+    }
     assert_eq!(merger.finish().unwrap().stats.excluded, ["block a", "block b"]);
 }
 

@@ -225,13 +225,17 @@ impl TenantLabel<'_> {
     /// Adds the label to exemplars, unless their group has it.
     fn add_to_exemplars<'l>(self, group_by: &[String], exemplars: impl Iterator<Item = &'l mut Labels>) {
         if self.has_neighbours && group_by.iter().all(|name| name != TENANT_ID) {
-            exemplars.for_each(|labels| *labels = self.add_to(labels));
+            for labels in exemplars {
+                *labels = self.add_to(labels);
+            }
         }
     }
 
     fn fill_groups<'g>(self, group_by: &[String], groups: impl Iterator<Item = &'g mut GroupByValues>) {
         if let Some(at) = group_by.iter().position(|name| name == TENANT_ID) {
-            groups.filter_map(|group| group.get_mut(at)).for_each(|value| *value = Some(self.tenant.to_string()));
+            for value in groups.filter_map(|group| group.get_mut(at)) {
+                *value = Some(self.tenant.to_string());
+            }
         }
     }
 }

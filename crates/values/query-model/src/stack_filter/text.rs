@@ -144,7 +144,7 @@ impl FrameGranularity {
 
 impl fmt::Display for StackFilter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut terms = Vec::from_iter(self.is_own_only.then(|| "own".to_owned()));
+        let mut terms: Vec<_> = self.is_own_only.then(|| "own".to_owned()).into_iter().collect();
         for (action, frames) in &self.rules {
             terms.extend(
                 ACTIONS

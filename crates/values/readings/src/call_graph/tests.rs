@@ -67,10 +67,13 @@ fn assert_same_as_pprof(zipped_dot: &[u8], limits: CallGraphLimits) {
         format!("{} {}", attribute(line, " tooltip"), own_line.split(' ').next().unwrap())
     };
     let our_boxes = graph.functions.iter().map(|row| format!("{} ({}) {}", row.function, row.total, row.own));
-    assert_eq!(Vec::from_iter(our_boxes), Vec::from_iter(boxes.iter().map(describe_box)));
+    assert_eq!(our_boxes.into_iter().collect::<Vec<_>>(), boxes.iter().map(describe_box).collect::<Vec<_>>());
 
     let expected_arrows = arrows.iter().map(|line| attribute(line, " tooltip"));
-    assert_eq!(BTreeSet::from_iter(describe_calls(&graph)), BTreeSet::from_iter(expected_arrows));
+    assert_eq!(
+        describe_calls(&graph).into_iter().collect::<BTreeSet<_>>(),
+        expected_arrows.into_iter().collect::<BTreeSet<_>>()
+    );
 }
 
 /// Writes the calls as pprof does in its tooltips.
@@ -99,7 +102,7 @@ fn eighty_functions_are_chosen_as_by_pprof() {
 fn a_recursive_stack_counts_once() {
     let graph = CallGraph::new(&tree_of("a;b;a;b;b 4"), 0.5, CallGraphLimits::default());
     let costs = graph.functions.iter().map(|row| (row.function.as_str(), row.own, row.total));
-    assert_eq!(Vec::from_iter(costs), [("b", 2.0, 2.0), ("a", 0.0, 2.0)]);
+    assert_eq!(costs.into_iter().collect::<Vec<_>>(), [("b", 2.0, 2.0), ("a", 0.0, 2.0)]);
     assert_eq!(describe_calls(&graph), ["b -> a (2)", "a -> b (2)"]);
 }
 

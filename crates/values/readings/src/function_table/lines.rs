@@ -97,8 +97,8 @@ impl FunctionCostTable {
         value_unit: &str,
     ) -> Vec<FunctionWithHottestLine> {
         let own_cost = |lines: &Lines<'_>| lines.values().map(|line| line.costs.own.value).sum::<f64>();
-        let mut functions =
-            Vec::from_iter(self.by_function().into_iter().map(|(name, lines)| (own_cost(&lines), name, lines)));
+        let mut functions: Vec<_> =
+            self.by_function().into_iter().map(|(name, lines)| (own_cost(&lines), name, lines)).collect();
         functions.retain(|(value, ..)| *value > 0.0);
         functions.sort_by(|one, other| other.0.total_cmp(&one.0));
         let describe = |(value, name, lines): (f64, &str, Lines<'_>)| FunctionWithHottestLine {

@@ -12,7 +12,7 @@ pub fn add_service_counts_to_rows(
     functions: &mut [FunctionRow],
     packages: &mut [PackageRow],
 ) {
-    let services = Vec::from_iter(by_service.rows().map(|(_, rows)| rows.unpack()));
+    let services: Vec<_> = by_service.rows().map(|(_, rows)| rows.unpack()).collect();
     let mut of_functions = HashMap::<&str, usize>::default();
     let mut of_packages = HashMap::<&str, usize>::default();
     let mut package_of_function = HashMap::<&str, &str>::default();
@@ -24,8 +24,14 @@ pub fn add_service_counts_to_rows(
                 run_packages.insert(*package_of_function.entry(function).or_insert_with(|| package_of(function)));
             }
         }
-        run_packages.into_iter().for_each(|package| *of_packages.entry(package).or_default() += 1);
+        for package in run_packages {
+            *of_packages.entry(package).or_default() += 1;
+        }
     }
-    functions.iter_mut().for_each(|row| row.services += of_functions.get(row.function.as_str()).unwrap_or(&0));
-    packages.iter_mut().for_each(|row| row.services += of_packages.get(row.package.as_str()).unwrap_or(&0));
+    for row in functions.iter_mut() {
+        row.services += of_functions.get(row.function.as_str()).unwrap_or(&0);
+    }
+    for row in packages.iter_mut() {
+        row.services += of_packages.get(row.package.as_str()).unwrap_or(&0);
+    }
 }

@@ -42,7 +42,7 @@ pub(super) fn duplicates_note(processes: &[ProcessPushHistory]) -> Option<QueryR
         }
     }
     let more = if services.len() > NAMED_MAX { " and others" } else { "" };
-    let names = Vec::from_iter(services.iter().copied().take(NAMED_MAX)).join(", ");
+    let names = services.iter().copied().take(NAMED_MAX).collect::<Vec<_>>().join(", ");
     let text = format!(
         "Two profilers seem to measure the same processes of {names}{more}, so their CPU time and its cost count twice. \
          Select one profiler by its labels, or switch one off."

@@ -51,7 +51,7 @@ impl HourlyProfileSumPlan {
             let periods = match sender {
                 SenderKind::Process => hold_summaries(&process.summaries, &steady_runs, are_states, share, i64::MAX),
                 SenderKind::Machine => {
-                    Vec::from_iter(process.summaries.iter().map(|summary| hold_own_time(summary, share)))
+                    process.summaries.iter().map(|summary| hold_own_time(summary, share)).collect::<Vec<_>>()
                 }
             };
             for period in periods {
@@ -75,7 +75,9 @@ impl HourlyProfileSumPlan {
                 plan.sums.push(HourlyProfileSum { percent, summary: add_up(run, are_states) });
             }
         }
-        plan.starts.values_mut().for_each(|starts| starts.sort_unstable());
+        for starts in plan.starts.values_mut() {
+            starts.sort_unstable();
+        }
         plan
     }
 }

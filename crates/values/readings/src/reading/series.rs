@@ -72,9 +72,11 @@ impl ProfileAggregator {
             AggregationMethod::Average => {}
             AggregationMethod::Sum => {
                 for process in &self.processes {
-                    let mut steps = Vec::from_iter(process.periods.iter().map(|it| self.steps.index(it.first_ms)));
+                    let mut steps: Vec<_> = process.periods.iter().map(|it| self.steps.index(it.first_ms)).collect();
                     steps.dedup();
-                    steps.into_iter().for_each(|step| counts[step] += 1.0);
+                    for step in steps {
+                        counts[step] += 1.0;
+                    }
                 }
             }
             AggregationMethod::Rate => {
@@ -85,7 +87,9 @@ impl ProfileAggregator {
                 for lifetime in list_sampled_lifetimes(&self.processes) {
                     self.steps.spread(&mut counts, lifetime, 1.0);
                 }
-                counts.iter_mut().zip(self.covered_ms_by_step()).for_each(|(count, ms)| *count /= ms.max(1.0));
+                for (count, ms) in counts.iter_mut().zip(self.covered_ms_by_step()) {
+                    *count /= ms.max(1.0);
+                }
             }
         }
         counts.into_iter().map(|count| count.max(1.0)).collect()
@@ -136,7 +140,9 @@ impl ProfileAggregator {
         }
         let mut process_ms = vec![0.0; values.len()];
         for cohort in &tally.cohorts {
-            process_ms.iter_mut().zip(self.process_ms_by_step(*cohort)).for_each(|(all, own)| *all += own);
+            for (all, own) in process_ms.iter_mut().zip(self.process_ms_by_step(*cohort)) {
+                *all += own;
+            }
         }
         // Every group-by group is divided by this same time, so that the rates of the groups add up to the total rate.
         let covered_ms = self.covered_ms_by_step();
@@ -152,7 +158,9 @@ impl ProfileAggregator {
     fn covered_ms_by_step(&self) -> &[f64] {
         self.covered_ms_by_step.get_or_init(|| {
             let mut covered_ms = vec![0.0; self.steps.count()];
-            self.spans.iter().for_each(|span| self.steps.spread(&mut covered_ms, *span, 1.0));
+            for span in &self.spans {
+                self.steps.spread(&mut covered_ms, *span, 1.0);
+            }
             covered_ms
         })
     }

@@ -57,7 +57,7 @@ pub(super) fn list_steady_runs(processes: &[ProcessCoverage]) -> Vec<Vec<SteadyR
     if !processes.iter().any(has_long_gap) {
         return vec![Vec::new(); processes.len()];
     }
-    let own = Vec::from_iter(processes.iter().map(|process| SteadyRun::find(&process.summaries)));
+    let own: Vec<_> = processes.iter().map(|process| SteadyRun::find(&process.summaries)).collect();
     let mut of_peers = HashMap::<_, Vec<SteadyRun>>::new();
     for (process, run) in processes.iter().zip(&own) {
         let Some(run) = run.filter(|run| run.profile_ms > 0) else { continue };

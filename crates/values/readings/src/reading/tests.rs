@@ -131,10 +131,14 @@ fn one_core_is_one_core_in_every_rhythm_range_and_step() {
             let total = readings.total();
             assert_eq!((total.measure, &*total.text), (AggregationMethod::Rate, "1.00 cores"), "{}", pushes[0].pod);
             assert_eq!(total.profiles, pushes.len() as u64);
-            [total.value, total.per_process, total.processes].into_iter().for_each(|it| assert_near(it, 1.0, 1e-9));
+            for it in [total.value, total.per_process, total.processes] {
+                assert_near(it, 1.0, 1e-9);
+            }
             let series: Vec<f64> = readings.total_value_series().into_iter().flatten().collect();
             assert!(!series.is_empty());
-            series.into_iter().for_each(|value| assert_near(value, 1.0, 1e-9));
+            for value in series {
+                assert_near(value, 1.0, 1e-9);
+            }
             assert_eq!(readings.raw_sums_by_step().into_iter().flatten().sum::<i64>(), total.sum);
             assert_eq!(kinds(&readings), if seconds == 3600 { &[][..] } else { &["partial_coverage"] });
         }
@@ -149,7 +153,9 @@ fn processes_in_different_rhythms_add_up() {
         .map(|some| read(CPU, &rhythms()[some].concat(), 3600, &[], Some(15_000)).steps_per_push_interval());
     assert_eq!(rounds, [1, 1, 4]);
     assert!(values(&readings).iter().all(|(_, cores)| *cores == 1.0), "{:?}", values(&readings));
-    readings.total_value_series().into_iter().for_each(|value| assert_near(value.unwrap(), 8.0, 1e-9));
+    for value in readings.total_value_series() {
+        assert_near(value.unwrap(), 8.0, 1e-9);
+    }
 }
 
 #[test]
@@ -187,7 +193,9 @@ fn a_pause_is_not_covered() {
 #[test]
 fn an_idle_process_counts_as_zero_and_each_scrape_weighs_the_same() {
     let mut pushes = agent("a", 1.0, 10, 10, 0..600);
-    pushes.iter_mut().filter(|push| push.time_ms % 60_000 != 0).for_each(|push| push.values[0].1 = 0);
+    for push in pushes.iter_mut().filter(|push| push.time_ms % 60_000 != 0) {
+        push.values[0].1 = 0;
+    }
     assert_near(cores(&pushes, 600), 1.0 / 6.0, 1e-9);
     let scrapes = [0, 1, 2].map(|at| agent("a", 1.0 + at as f64, 10, 60, at * 60..at * 60 + 1));
     assert_near(cores(&scrapes.concat(), 180), 2.0, 1e-9);
@@ -249,7 +257,9 @@ fn a_process_does_not_count_more_because_it_pushes_more_often() {
     assert_eq!(values(&readings), named(&[("a", 100.0), ("b", 400.0)]));
     let total = readings.total();
     assert_eq!((total.value, total.together, total.processes), (250.0, 500.0, 2.0));
-    readings.total_value_series().into_iter().for_each(|value| assert_near(value.unwrap(), 250.0, 1e-9));
+    for value in readings.total_value_series() {
+        assert_near(value.unwrap(), 250.0, 1e-9);
+    }
 }
 
 #[test]
@@ -257,7 +267,9 @@ fn many_agents_that_profile_all_the_time_need_one_query() {
     let pods = ["a", "b", "c", "d", "e", "f"].into_iter().zip(0..);
     let mut pushes: Vec<Push> =
         pods.flat_map(|(pod, at)| agent(pod, 0.2, 10 + at, 10 + at as usize, at..3600)).collect();
-    pushes.iter_mut().enumerate().for_each(|(at, push)| push.time_ms += at as i64 * 37 % 90);
+    for (at, push) in pushes.iter_mut().enumerate() {
+        push.time_ms += at as i64 * 37 % 90;
+    }
     pushes.remove(100);
     let readings = read(CPU, &pushes, 3600, &[], None);
     assert_near(readings.total().value, 1.2, 1e-9);
@@ -288,9 +300,13 @@ fn by_weight_groups(readings: &ProfileAggregator, pushes: &[Push]) -> f64 {
 fn a_function_has_the_weight_of_its_own_profiles() {
     let all = rhythms();
     let readings = read(CPU, &all.concat(), 3600, &[], None);
-    all.iter().for_each(|pushes| assert_near(by_weight_groups(&readings, pushes), 1.0, 0.03));
+    for pushes in &all {
+        assert_near(by_weight_groups(&readings, pushes), 1.0, 0.03);
+    }
     let few = read(CPU, &all[..4].concat(), 3600, &[], None);
-    all[..4].iter().for_each(|pushes| assert_near(by_weight_groups(&few, pushes), 1.0, 0.0005));
+    for pushes in &all[..4] {
+        assert_near(by_weight_groups(&few, pushes), 1.0, 0.0005);
+    }
     // A function that runs only after the change of interval.
     assert_near(by_weight_groups(&readings, &all[6][180..]), 0.5, 0.03);
 }

@@ -173,7 +173,9 @@ impl<'a> Frames<'a> {
 
     fn candidate<'n>(&self, name: &'n str, parent: Option<usize>, paths: Vec<Path>) -> Candidate<'n> {
         let mut costs = ExactCosts::default();
-        paths.iter().for_each(|path| costs += self.costs[path.source as usize]);
+        for path in &paths {
+            costs += self.costs[path.source as usize];
+        }
         Candidate { name, parent, costs, paths }
     }
 
@@ -209,7 +211,9 @@ impl<'a> Frames<'a> {
                 continue;
             }
             let mut next = Vec::new();
-            paths.into_iter().for_each(|path| step(path, &mut next));
+            for path in paths {
+                step(path, &mut next);
+            }
             let mut by_name: HashMap<&str, Vec<Path>> = HashMap::new();
             for path in next.into_iter().filter(|path| !self.costs[path.source as usize].total.is_zero()) {
                 by_name.entry(self.names[path.at as usize]).or_default().push(path);

@@ -158,8 +158,12 @@ proptest! {
                 *own += value * i64::from(is_own);
                 *total += value;
             };
-            (0..=call).for_each(|top| add(&mut up, stack[top..=call].iter().rev().cloned().collect(), call + 1 == stack.len()));
-            (call..stack.len()).for_each(|end| add(&mut down, stack[call..=end].to_vec(), end + 1 == stack.len()));
+            for top in 0..=call {
+                add(&mut up, stack[top..=call].iter().rev().cloned().collect(), call + 1 == stack.len());
+            }
+            for end in call..stack.len() {
+                add(&mut down, stack[call..=end].to_vec(), end + 1 == stack.len());
+            }
         }
         let mut all = WeightedCallTree::default();
         all.add_tree_with_weight(tree, 1.0);
@@ -173,7 +177,7 @@ proptest! {
 fn equal_sums_are_cut_by_name_in_any_order_of_the_nodes() {
     for stacks in ["x;b;f 1, y;b;f 2, a;f 3", "a;f 3, y;b;f 2, x;b;f 1"] {
         let rows = weighted(&[(stacks, 0.1)]).callers("f", CallTreeLimits { depth: 1, rows: 1 }, &cores(1.0));
-        assert_eq!(Vec::from_iter(rows.iter().map(|row| row.function.as_str())), ["f", "a", "other"]);
+        assert_eq!(rows.iter().map(|row| row.function.as_str()).collect::<Vec<_>>(), ["f", "a", "other"]);
         assert_eq!(rows[1].total.value, rows[2].total.value);
     }
 }

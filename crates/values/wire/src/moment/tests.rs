@@ -250,7 +250,7 @@ proptest::proptest! {
     #[test]
     fn what_date_prints_is_read_back(index: proptest::sample::Index, seconds in 1_700_000_000_i64..1_900_000_000) {
         let database = jiff::tz::TimeZoneDatabase::bundled();
-        let names = Vec::from_iter(database.available());
+        let names = database.available().collect::<Vec<_>>();
         let local = find_time_zone(index.get(&names).as_str()).unwrap_or(TimeZone::UTC);
         let time = jiff::Timestamp::from_second(seconds).unwrap().to_zoned_datetime(local.clone());
         let text = time.strftime("%a %b %e %H:%M:%S %Z %Y").to_string();

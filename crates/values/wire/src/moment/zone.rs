@@ -65,7 +65,9 @@ impl WrittenZone {
                 vec![TimeZone::fixed(offset)]
             }
             Self::Named(zone) => vec![zone.clone()],
-            Self::Abbreviation(name) if name == SINGAPORE.0 => Vec::from_iter(find_time_zone(SINGAPORE.1)),
+            Self::Abbreviation(name) if name == SINGAPORE.0 => {
+                find_time_zone(SINGAPORE.1).into_iter().collect::<Vec<_>>()
+            }
             Self::Abbreviation(name) => list_offsets(name, wall_time, local).into_iter().map(TimeZone::fixed).collect(),
         })
     }

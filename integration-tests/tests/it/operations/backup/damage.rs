@@ -83,9 +83,9 @@ impl MergedDay {
                 server.flush().await?;
                 run("backup", &folder(&server.data_folder()), &folder(backup.path())).await?;
             }
-            let values = Vec::from_iter((0..stacks).map(|_| random.random_range(1..1_i64 << 40)));
+            let values: Vec<_> = (0..stacks).map(|_| random.random_range(1..1_i64 << 40)).collect();
             let lines = values.iter().enumerate().map(|(at, value)| format!("main;f{at} {value}\n"));
-            let folded = String::from_iter(lines);
+            let folded: String = lines.into_iter().collect();
             for service in SERVICES {
                 push_cpu(&server.client(), service, &folded, time_ms(start_ms, number) * 1_000_000).await?;
             }

@@ -29,7 +29,9 @@ impl Installation {
                 self.go_on_after_delete(name, later, &before.tenants[name], model.tenant(name)).await?;
             }
         }
-        model.live.tenants.values_mut().for_each(Tenant::apply_retention);
+        for tenant in model.live.tenants.values_mut() {
+            tenant.apply_retention();
+        }
         Ok(())
     }
 
@@ -151,7 +153,7 @@ impl Installation {
     ) -> anyhow::Result<()> {
         self.push(name, later, tenant).await?;
         let deleted = before.rows.keys().filter(|profile| !tenant.rows.contains_key(profile));
-        let names = Vec::from_iter(deleted.map(|profile| format!(r#""f{}""#, profile.number)));
+        let names: Vec<_> = deleted.map(|profile| format!(r#""f{}""#, profile.number)).collect();
         self.expect_names_gone(&self.as_tenant(name), &names).await?;
         self.flush().await
     }

@@ -45,7 +45,7 @@ impl Installation {
     /// Checks that no answer has one of the `names`, which only deleted profiles had.
     pub(super) async fn expect_names_gone(&self, client: &Client, names: &[String]) -> anyhow::Result<()> {
         for (route, answer) in read_answers_with_names(client, self.all_time()).await? {
-            let left = Vec::from_iter(names.iter().filter(|name| answer.contains(*name)));
+            let left: Vec<_> = names.iter().filter(|name| answer.contains(*name)).collect();
             ensure!(left.is_empty(), "{route} still has {left:?} after the receipt: {answer}");
         }
         Ok(())
@@ -54,7 +54,7 @@ impl Installation {
     /// Waits until the retention has been applied: each block's age and form (single profiles or hourly sums) also occurs in the model.
     /// Missing blocks are detected by the queries that follow.
     async fn wait_for_retention(&self, name: Name, tenant: &Tenant) -> anyhow::Result<()> {
-        let expected = BTreeSet::from_iter(tenant.rows.iter().map(|(profile, form)| (profile.age_days, *form)));
+        let expected: BTreeSet<_> = tenant.rows.iter().map(|(profile, form)| (profile.age_days, *form)).collect();
         let mut stored = None;
         let is_applied = async || {
             stored = self.read_blocks(name).await.ok();
@@ -81,8 +81,9 @@ impl Installation {
         let client = self.as_tenant(name);
         let range = self.all_time();
         let tree = query_cpu_tree(&client, "{}", range).await?;
-        let actual = BTreeMap::from_iter(tree.into_iter().map(|(function, (total, _))| (function, total / 10_000_000)));
-        let expected = BTreeMap::from_iter(tenant.rows.keys().map(|it| (format!("f{}", it.number), it.number)));
+        let actual: BTreeMap<_, _> =
+            tree.into_iter().map(|(function, (total, _))| (function, total / 10_000_000)).collect();
+        let expected: BTreeMap<_, _> = tenant.rows.keys().map(|it| (format!("f{}", it.number), it.number)).collect();
         ensure!(actual == expected, "{name} has the profiles {:?}, not {:?}", actual.values(), expected.values());
         let chart = query_cpu_sum(&client, "{}", range).await? as i64 / 10_000_000;
         ensure!(
@@ -92,8 +93,8 @@ impl Installation {
 
         let request = json!({"name": "service_name", "start": range.start_ms, "end": range.end_ms});
         let (_, answer) = client.json("querier.v1.QuerierService/LabelValues", &request).await?;
-        let actual = BTreeSet::from_iter(answer["names"].as_array().into_iter().flatten().filter_map(Value::as_str));
-        let expected = BTreeSet::from_iter(tenant.rows.keys().map(|it| it.service));
+        let actual: BTreeSet<_> = answer["names"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+        let expected: BTreeSet<_> = tenant.rows.keys().map(|it| it.service).collect();
         ensure!(actual == expected, "{name} has the services {answer}, not {expected:?}");
         Ok(())
     }
@@ -129,7 +130,7 @@ impl Installation {
         ensure!(self.operator().post_status(&format!("/api/v1/admin/tenants/{name}/recount")).await? < 300);
         let mut actual = BTreeMap::<_, u64>::new();
         let mut expected = BTreeMap::new();
-        for month in BTreeSet::from_iter(AGES_DAYS.map(|age| to_month(self.hour_ms(age)))) {
+        for month in AGES_DAYS.map(|age| to_month(self.hour_ms(age))).into_iter().collect::<BTreeSet<_>>() {
             let answer = get_json(&self.as_tenant(name), &format!("/api/v1/usage?by=service&month={month}")).await?;
             for row in answer["rows"].as_array().with_context(|| answer.to_string())? {
                 let service = row["service"].as_str().unwrap_or_default().to_owned();

@@ -26,7 +26,7 @@ impl Action {
 }
 
 fn to_undo_flags(ids: &[String]) -> String {
-    Vec::from_iter(ids.iter().map(|id| format!("--undo {id}"))).join(" ")
+    ids.iter().map(|id| format!("--undo {id}")).collect::<Vec<_>>().join(" ")
 }
 
 fn check_restored(printed: &str, profiles: usize) -> anyhow::Result<()> {
@@ -47,7 +47,7 @@ fn check_backed_up(printed: &str, names: &[Name], state: &StorageState) -> anyho
             StoredForm::Summed => (profile.service, profile.age_days, None),
             StoredForm::Single => (profile.service, profile.age_days, Some(profile.number)),
         };
-        let expected = BTreeSet::from_iter(rows.iter().map(sum_or_own)).len()..=rows.len();
+        let expected = rows.iter().map(sum_or_own).collect::<BTreeSet<_>>().len()..=rows.len();
         ensure!(expected.contains(&copied), "the backup should have {expected:?} profiles of {name}: {printed}");
     }
     Ok(())
@@ -112,7 +112,7 @@ impl Installation {
         };
         self.backups_ms.push(now_ns() / 1_000_000);
         model.snapshots.push(model.live.clone());
-        check_backed_up(&printed, &Vec::from_iter(model.live.tenants.keys().copied()), &model.live)
+        check_backed_up(&printed, &model.live.tenants.keys().copied().collect::<Vec<_>>(), &model.live)
     }
 
     async fn back_up_listed(
@@ -207,8 +207,8 @@ impl Installation {
         // The server stops, so that no merge replaces the block while it is chosen.
         self.server.stop().await?;
         let listed = self.admin_on_storage(&format!("blocks list {name}")).await?.expect_success()?;
-        let ids =
-            Vec::from_iter(listed.lines().filter_map(|line| line.split(' ').next().filter(|word| word.len() == 26)));
+        let ids: Vec<_> =
+            listed.lines().filter_map(|line| line.split(' ').next().filter(|word| word.len() == 26)).collect();
         let block = ids[index % ids.len()];
         let folder = self.server.data_folder().join("tenants").join(name);
         let file = ["/samples.parquet", "/frames.parquet", "/profiles.parquet"][index / ids.len() % 3];

@@ -59,7 +59,7 @@ impl Installation {
         push_routes(&client, "shop", "during", start_ms + HALF_HOUR_MS).await?;
         wait_for_receipt(&client, id).await?;
         push_routes(&client, "shop", "after", start_ms + HALF_HOUR_MS).await?;
-        let names = Vec::from_iter(mistake.names.iter().map(|name| format!(r#""{name}""#)));
+        let names: Vec<_> = mistake.names.iter().map(|name| format!(r#""{name}""#)).collect();
         self.expect_names_gone(&client, &names).await?;
 
         let words = format!("restore {tenant} --undo {id}");

@@ -149,7 +149,9 @@ impl Tenant {
     pub(super) fn apply_retention(&mut self) {
         self.rows.retain(|profile, _| self.retention.retains(profile));
         let old = self.rows.iter_mut().filter(|(profile, _)| profile.age_days > self.retention.days);
-        old.for_each(|(_, form)| *form = StoredForm::Summed);
+        for (_, form) in old {
+            *form = StoredForm::Summed;
+        }
     }
 
     /// Records a delete and removes the profiles that it matches. Returns the removed profiles.
@@ -268,8 +270,8 @@ impl Model {
             RestoreSource::ListedTenants => &[],
         };
         let lives = newer.iter().chain([&self.live]).filter_map(|state| state.tenants.get(name));
-        let deletes =
-            Vec::from_iter(lives.filter(|life| life.customer == tenant.customer).flat_map(|life| &life.deletes));
+        let deletes: Vec<_> =
+            lives.filter(|life| life.customer == tenant.customer).flat_map(|life| &life.deletes).collect();
         for delete in &deletes {
             if !tenant.has_delete(delete) {
                 let was_undone = deletes.iter().any(|other| other.id == delete.id && other.is_undone);
@@ -282,7 +284,7 @@ impl Model {
 
     /// Returns the profiles of a snapshot that the deletes with these `ids` have removed, and that no other delete matches.
     pub(super) fn list_deleted(&self, snapshot: usize, name: Name, ids: &[String]) -> StoredProfiles {
-        let named = Vec::from_iter(self.live.tenants[name].deletes.iter().filter(|delete| ids.contains(&delete.id)));
+        let named: Vec<_> = self.live.tenants[name].deletes.iter().filter(|delete| ids.contains(&delete.id)).collect();
         let mut rows = self.read_tenant(RestoreSource::Snapshot(snapshot), name, ids).rows;
         rows.retain(|profile, _| named.iter().any(|delete| delete.selection.matches(profile)));
         rows
@@ -292,7 +294,9 @@ impl Model {
     pub(super) fn undo_deletes(&mut self, snapshot: usize, name: Name, ids: &[String]) -> usize {
         let rows = self.list_deleted(snapshot, name, ids);
         let tenant = self.tenant(name);
-        tenant.deletes.iter_mut().for_each(|delete| delete.is_undone |= ids.contains(&delete.id));
+        for delete in &mut tenant.deletes {
+            delete.is_undone |= ids.contains(&delete.id);
+        }
         tenant.add_restored(rows)
     }
 
@@ -302,7 +306,7 @@ impl Model {
         self.live = StorageState::default();
         let mut state = self.snapshots[snapshot].clone();
         let newer = &self.snapshots[snapshot + 1..];
-        for name in Vec::from_iter(state.tenants.keys().copied()) {
+        for name in state.tenants.keys().copied().collect::<Vec<_>>() {
             let mut tenant = self.read_tenant(RestoreSource::Snapshot(snapshot), name, undone);
             let life = tenant.life;
             if let Some(newest) = newer.last().and_then(|state| state.find_life(life)) {
@@ -314,7 +318,9 @@ impl Model {
                 state.erase(name);
             }
         }
-        newer.iter().flat_map(|state| &state.revoked).for_each(|token| state.revoke(*token));
+        for token in newer.iter().flat_map(|state| &state.revoked) {
+            state.revoke(*token);
+        }
         self.live = state;
     }
 

@@ -23,7 +23,7 @@ impl Installation {
             |token: &Value| json!([token["name"], token["rights"], token["expires_at_ms"], token["revoked_at_ms"]]);
         let mut observed = json!({
             "record": [shown["life"], shown["state"], shown["limits"]],
-            "tokens": Vec::from_iter(tokens["tokens"].as_array().into_iter().flatten().map(describe)),
+            "tokens": tokens["tokens"].as_array().into_iter().flatten().map(describe).collect::<Vec<_>>(),
         });
         if action.is_backup_or_restore() {
             for place in [BackupFolder::AllTenants, BackupFolder::ListedTenants] {

@@ -124,7 +124,7 @@ impl StepGenerator {
                 new.deletes.iter().filter(|delete| !delete.is_undone && !old.has_delete(delete))
             });
             let undone = since.choose(&mut self.random).filter(|_| self.random.random()).map(|it| it.id.clone());
-            choices.push((2, Action::RestoreAll { snapshot, undone: Vec::from_iter(undone) }));
+            choices.push((2, Action::RestoreAll { snapshot, undone: undone.into_iter().collect() }));
         }
         choices.extend(self.draw_undo(name, model).map(|undo| (6, undo)));
         let action = choices.choose_weighted(&mut self.random, |it| it.0).expect("every state has an action").1.clone();
@@ -171,10 +171,10 @@ impl StepGenerator {
         let snapshot = self.pick_snapshot(model).filter(|_| self.keeps_history)?;
         let new = model.live.tenants.get(name).filter(|tenant| tenant.is_active())?;
         let old = model.snapshots[snapshot].tenants.get(name).filter(|tenant| tenant.life == new.life)?;
-        let since = Vec::from_iter(new.deletes.iter().filter(|delete| !delete.is_undone && !old.has_delete(delete)));
+        let since: Vec<_> = new.deletes.iter().filter(|delete| !delete.is_undone && !old.has_delete(delete)).collect();
         let selection = since.choose(&mut self.random)?.selection;
-        let ids =
-            Vec::from_iter(since.iter().filter(|delete| delete.selection == selection).map(|delete| delete.id.clone()));
+        let ids: Vec<_> =
+            since.iter().filter(|delete| delete.selection == selection).map(|delete| delete.id.clone()).collect();
         let brings_rows = !model.list_deleted(snapshot, name, &ids).is_empty();
         let has_no_hourly_sums = old.has_no_hourly_sums(new.retention) && new.has_no_hourly_sums(new.retention);
         (brings_rows && has_no_hourly_sums).then_some(Action::UndoDeletes { snapshot, name, ids })
@@ -236,7 +236,8 @@ impl StepGenerator {
     /// name.
     fn draw_profiles(&mut self, tenant: &Tenant) -> Vec<Profile> {
         let foreign = self.pushed.iter().filter(|profile| !tenant.seen.contains(profile));
-        let mut profiles = Vec::from_iter(foreign.choose(&mut self.random).copied().filter(|_| self.random.random()));
+        let mut profiles: Vec<_> =
+            foreign.choose(&mut self.random).copied().filter(|_| self.random.random()).into_iter().collect();
         for at in 0..self.random.random_range(2..7) {
             profiles.push(Profile {
                 number: self.pushed.len() as i64 + at + 1,

@@ -37,7 +37,7 @@ impl Installation {
         model: &Model,
         history: Option<&History>,
     ) -> anyhow::Result<()> {
-        let active = Vec::from_iter(model.live.tenants.iter().filter(|(_, tenant)| tenant.is_active()));
+        let active: Vec<_> = model.live.tenants.iter().filter(|(_, tenant)| tenant.is_active()).collect();
         match typo {
             Typo::Size => restart_with(&mut self.server, &[GRACE, "compactor.retention-size=4MiB"]).await?,
             Typo::Retention(wrong) => {

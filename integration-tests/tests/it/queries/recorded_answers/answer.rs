@@ -93,7 +93,11 @@ pub(super) fn hide_fields(value: &mut Value, names: &[&str]) {
                 }
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(|item| hide_fields(item, names)),
+        Value::Array(items) => {
+            for item in items.iter_mut() {
+                hide_fields(item, names);
+            }
+        }
         _ => {}
     }
 }
@@ -101,8 +105,16 @@ pub(super) fn hide_fields(value: &mut Value, names: &[&str]) {
 /// Replaces the digits in all texts that have several words.
 pub(super) fn hide_digits(value: &mut Value) {
     match value {
-        Value::Object(fields) => fields.values_mut().for_each(hide_digits),
-        Value::Array(items) => items.iter_mut().for_each(hide_digits),
+        Value::Object(fields) => {
+            for value in fields.values_mut() {
+                hide_digits(value);
+            }
+        }
+        Value::Array(items) => {
+            for value in items.iter_mut() {
+                hide_digits(value);
+            }
+        }
         Value::String(text) if text.contains(' ') => *text = text.replace(|it: char| it.is_ascii_digit(), "#"),
         _ => {}
     }

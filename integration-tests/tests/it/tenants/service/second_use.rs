@@ -60,8 +60,8 @@ async fn expect_no_inheritance(root: &Shell, fronts: [&str; 2]) -> anyhow::Resul
         ensure!(customer.at(fronts[0]).total().await? == 17);
         let bill = root.admin("usage --tenant acme")?;
         let rows = bill.as_array().into_iter().flatten();
-        let billed = Vec::from_iter(rows.map(|row| json!([row["life"], row["is_earlier_life"], row["profiles"]])));
-        ensure!(billed == Vec::from_iter((0..=life).map(|own| json!([own, own < life, 3]))), "{bill}");
+        let billed: Vec<_> = rows.map(|row| json!([row["life"], row["is_earlier_life"], row["profiles"]])).collect();
+        ensure!(billed == (0..=life).map(|own| json!([own, own < life, 3])).collect::<Vec<_>>(), "{bill}");
         ensure!(root.admin("usage")? == bill);
         let own = &customer.at(fronts[1]).get("/api/v1/usage").await?["rows"];
         ensure!(own[0]["profiles"] == 3 && own[1].is_null(), "{own}");
@@ -251,7 +251,7 @@ async fn a_customer_administers_only_its_own_tokens() -> anyhow::Result<()> {
     old.expect_refusal(&push(1, "shop"), "was revoked")?;
     let listed = own.admin("tokens list")?;
     ensure!(
-        Vec::from_iter(listed.as_array().into_iter().flatten().map(|it| &it["name"])) == ["boss", "new", "old"],
+        listed.as_array().into_iter().flatten().map(|it| &it["name"]).collect::<Vec<_>>() == ["boss", "new", "old"],
         "{listed}"
     );
     for tenants in ["*", "rival", "acme,rival"] {

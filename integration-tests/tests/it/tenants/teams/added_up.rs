@@ -130,7 +130,9 @@ impl Selection {
             answers.add(format!("coverage: profiles of {}", group["labels"]), &group["profiles"]);
         }
         for row in items(&report["functions"]) {
-            items(&row["total_sums"]).for_each(|sum| answers.add(format!("table: {}", row["function"]), sum));
+            for sum in items(&row["total_sums"]) {
+                answers.add(format!("table: {}", row["function"]), sum);
+            }
         }
         Ok(())
     }
@@ -139,15 +141,20 @@ impl Selection {
     async fn read_over_time(&self, client: &Client, answers: &mut Answers) -> anyhow::Result<()> {
         let chart = json!({"step": 3600, "groupBy": ["__tenant_id__", "day"], "queryType": 1});
         for series in items(&self.call(client, "SelectSeries", chart.clone()).await?["series"]) {
-            items(&series["points"])
-                .for_each(|point| answers.add(format!("series: {}", series["labels"]), &point["value"]));
+            for point in items(&series["points"]) {
+                answers.add(format!("series: {}", series["labels"]), &point["value"]);
+            }
         }
         for series in items(&self.call(client, "SelectHeatmap", chart).await?["series"]) {
             let counts = items(&series["slots"]).flat_map(|slot| items(&slot["counts"]));
-            counts.for_each(|count| answers.add(format!("heatmap: {}", series["labels"]), count));
+            for count in counts {
+                answers.add(format!("heatmap: {}", series["labels"]), count);
+            }
         }
         for row in items(&self.get(client, "/api/v1/functions/series", &[("step", "1h")]).await?["functions"]) {
-            items(&row["total"]).for_each(|value| answers.add(format!("function series: {}", row["function"]), value));
+            for value in items(&row["total"]) {
+                answers.add(format!("function series: {}", row["function"]), value);
+            }
         }
         Ok(())
     }
@@ -204,7 +211,7 @@ async fn a_pattern_gives_the_sum_of_the_tenants_own_answers() -> anyhow::Result<
     let now_ms = now_ns() / 1_000_000;
     let mut groups = Vec::new();
     for group in 0..test_iteration_count(6, 40) {
-        let tenants = Vec::from_iter((0..random.random_range(1..=4)).map(|number| format!("g{group}-{number}")));
+        let tenants: Vec<_> = (0..random.random_range(1..=4)).map(|number| format!("g{group}-{number}")).collect();
         for tenant in &tenants {
             let client = platform.client("operator", tenant);
             push_days(&client, &mut random, now_ms).await?;

@@ -102,9 +102,10 @@ async fn each_limit_names_its_line() -> anyhow::Result<()> {
     push_three_teams(&platform).await?;
     platform.admin("operator", "tenants set ns-pr-1 max_query_length=2d")?;
     let shown = platform.admin("operator", "tenants show ns-pr-1")?;
-    let rows = Vec::from_iter(
-        shown.lines().map(|line| Vec::from_iter(line.split_whitespace().filter(|word| *word != "-")).join(" ")),
-    );
+    let rows: Vec<_> = shown
+        .lines()
+        .map(|line| line.split_whitespace().filter(|word| *word != "-").collect::<Vec<_>>().join(" "))
+        .collect();
     for row in [
         "retention_period file ~ns-pr-* 2d",
         "ingestion_rate_mb file ns-pr-1 1",

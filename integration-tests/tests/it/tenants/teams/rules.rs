@@ -105,7 +105,7 @@ async fn text_that_is_no_label_name_is_accepted_with_a_warning() -> anyhow::Resu
     let limits = ["pods: {tenant_from_label: 'namespace,team'}", "nodes: {tenant_from_label: k8s.namespace.name}"];
     let platform = Platform::start(&limits, &[]).await?;
     let log = platform.server.log();
-    let warnings = Vec::from_iter(log.lines().filter(|line| line.contains(WARNING)));
+    let warnings: Vec<_> = log.lines().filter(|line| line.contains(WARNING)).collect();
     ensure!(matches!(warnings[..], [only] if only.contains("namespace,team")), "{log}");
 
     let mut command = flamelake_command()?;

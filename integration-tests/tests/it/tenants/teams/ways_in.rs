@@ -246,8 +246,8 @@ async fn a_hundred_tenants_wait_for_the_log_together() -> anyhow::Result<()> {
     // In a bucket, each write to the log is one segment.
     let flags = ["distributor.tenant-from-label=namespace", "log.url=bucket", "log.flush-interval=1s"];
     let server = Server::start(ServerOptions::new().multitenant().flags(flags)).await?;
-    let names = Vec::from_iter((0..100).map(|number| format!("n{number}")));
-    let profiles = Vec::from_iter(names.iter().map(|name| (name.as_str(), 1)));
+    let names: Vec<_> = (0..100).map(|number| format!("n{number}")).collect();
+    let profiles: Vec<_> = names.iter().map(|name| (name.as_str(), 1)).collect();
     // The first push of a tenant also reads its catalog.
     push(&server.tenant("pods"), &request(&profiles, now_ns())).await??;
     let before = server.metric("flamelake_journal_segments_total").await?;

@@ -52,7 +52,7 @@ async fn each_tenant_pays_for_its_part_and_a_pattern_adds_them_up() -> anyhow::R
     }
     let report = |flags: &str| {
         let rows: Value = serde_json::from_str(&platform.admin("operator", &format!("usage --output json {flags}"))?)?;
-        anyhow::Ok(Value::from_iter(items(&rows).map(|row| json!([row["tenant"], row["profiles"], row["queries"]]))))
+        anyhow::Ok(items(&rows).map(|row| json!([row["tenant"], row["profiles"], row["queries"]])).collect::<Value>())
     };
     assert_eq!(report("--tenant ~ns-pr-*")?, json!([["~ns-pr-*", 2, 3]]));
     assert_eq!(report("--tenant ~ns-pr-* --by tenant")?, json!([["ns-pr-1", 1, 2], ["ns-pr-2", 1, 1]]));
@@ -149,7 +149,7 @@ async fn an_overview_finds_the_trouble_of_a_small_region_beside_a_large_one() ->
     }
     let client = platform.client("operator", "eu|us");
     let overview = get(&client, "/api/v1/overview", &[("query", r#"{service_name="shop"}"#)]).await?;
-    let [lead] = Vec::from_iter(items(&overview["leads"]))[..] else { anyhow::bail!("not one lead: {overview}") };
+    let [lead] = items(&overview["leads"]).collect::<Vec<_>>()[..] else { anyhow::bail!("not one lead: {overview}") };
     ensure!(lead["to"]["function"] == "main.price", "{lead}");
     ensure!(lead["to"]["labels"].as_str().is_some_and(|labels| labels.contains(r#"__tenant_id__="eu""#)), "{lead}");
     Ok(())
@@ -174,9 +174,9 @@ async fn a_type_that_one_tenant_repeats_is_still_read_for_another() -> anyhow::R
 #[tokio::test]
 async fn the_last_of_over_a_thousand_tenants_is_read_and_marked() -> anyhow::Result<()> {
     let platform = Platform::start(&[SPLIT, "~ns-*: {findings_enabled: false}"], &[PLATFORM]).await?;
-    let names = Vec::from_iter((0..1000).map(|number| format!("pr-{number}")));
+    let names: Vec<_> = (0..1000).map(|number| format!("pr-{number}")).collect();
     for some in names.chunks(100) {
-        let profiles = Vec::from_iter(some.iter().map(|name| (name.as_str(), 1)));
+        let profiles: Vec<_> = some.iter().map(|name| (name.as_str(), 1)).collect();
         push(&platform.client("operator", "pods"), &request(&profiles, now_ns() - MINUTE_NS)).await??;
     }
     platform.admin("operator", "tenants create ns-shop")?;
@@ -196,6 +196,6 @@ async fn the_last_of_over_a_thousand_tenants_is_read_and_marked() -> anyhow::Res
     let previews = query_cpu_tree(&client, r#"{__tenant_id__!="ns-shop"}"#, TimeRange::around_now()).await?;
     ensure!(tree_total(&previews) == 1000 && total(&client).await? > MINUTE_NS);
     let marks = get(&client, "/api/v1/overview/marks", &[]).await?;
-    ensure!(Vec::from_iter(items(&marks["marks"]).map(|mark| &mark["tenant"])) == ["ns-shop"], "{marks}");
+    ensure!(items(&marks["marks"]).map(|mark| &mark["tenant"]).collect::<Vec<_>>() == ["ns-shop"], "{marks}");
     Ok(())
 }

@@ -32,7 +32,7 @@ impl ApiArgs {
         }
         let mut rows = Rows::new(columns);
         for object in answer.as_array().map_or(std::slice::from_ref(answer), Vec::as_slice) {
-            let join = |words: &Vec<Value>| Vec::from_iter(words.iter().filter_map(Value::as_str)).join(",").into();
+            let join = |words: &Vec<Value>| words.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(",").into();
             rows.push(
                 columns.iter().map(|name| object[name].as_array().map_or_else(|| object[name].clone(), join)).collect(),
             );
@@ -62,7 +62,9 @@ impl Api {
             bail!("{name:?} is not a valid name for a tenant or token: a name cannot be empty, `.` or `..`");
         }
         let mut url = Url::parse("http://server/api/v1/admin")?;
-        url.path_segments_mut().iter_mut().for_each(|segments| _ = segments.extend(path));
+        if let Ok(mut segments) = url.path_segments_mut() {
+            segments.extend(path);
+        }
         url.query_pairs_mut().extend_pairs(params.iter().filter_map(|(name, value)| Some((name, (*value)?))));
         let path = &url[url::Position::BeforePath..][1..];
         let body = body.map(|body| body.to_string()).unwrap_or_default();

@@ -124,7 +124,7 @@ fn explain_kept(status: &DeleteRequestStatus, target: &Target) -> Option<String>
             "\nTo delete the whole hours from {} to {} UTC, with all other profiles in these sums, run:\n  flamelake admin delete create{}",
             show_time(*start),
             show_time(end.saturating_add(1)),
-            String::from_iter(flags)
+            flags.into_iter().collect::<String>()
         );
     }
     Some(text)
@@ -216,7 +216,9 @@ async fn wait_until_done(client: &Client, target: &Target, created: &str) -> any
     loop {
         if reported.replace(row.state) != Some(row.state) {
             print_to_stderr(&describe_state(row.state).join(": "));
-            explain_kept(&row, target).iter().flat_map(|text| text.lines()).for_each(print_to_stderr);
+            for line in explain_kept(&row, target).iter().flat_map(|text| text.lines()) {
+                print_to_stderr(line);
+            }
         }
         clock.sleep(backoff.next_pause()).await;
         let answer = match client.get_text(&format!("api/v1/delete/{}", row.id)).await {

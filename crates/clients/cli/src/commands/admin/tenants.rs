@@ -151,7 +151,7 @@ impl Tenants {
 
 impl Settings {
     fn to_body(&self) -> anyhow::Result<Value> {
-        let mut limits = BTreeMap::from_iter(self.unset.iter().map(|name| (name.clone(), Value::Null)));
+        let mut limits: BTreeMap<_, _> = self.unset.iter().map(|name| (name.clone(), Value::Null)).collect();
         for pair in &self.limits {
             let (name, value) = pair
                 .split_once('=')

@@ -84,7 +84,9 @@ impl Tokens {
                 let keep = [("keep", create.from_file.is_none().then_some("true"))];
                 let answer = api.call(Method::PUT, &["tokens", &create.name], &keep, Some(create.to_body()?)).await?;
                 let scope = TenantScope::parse(&create.tenants.join(","));
-                scope.iter().flat_map(TenantScope::list_warnings).for_each(|warning| print_to_stderr(&warning));
+                for warning in scope.iter().flat_map(TenantScope::list_warnings) {
+                    print_to_stderr(&warning);
+                }
                 match answer["token"].as_str() {
                     _ if self.api.output == CliOutputFormat::Json || create.from_file.is_some() => answer,
                     Some(token) => return print_to_stdout(&format!("{token}\n")),

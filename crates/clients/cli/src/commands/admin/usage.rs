@@ -78,7 +78,7 @@ impl Usage {
             Some(if by.contains("day") { "day" } else { "month" }),
             by.contains("service").then_some("service"),
         ];
-        self.api.print(&report["rows"], &Vec::from_iter(keys.into_iter().flatten().chain(FIGURES)))?;
+        self.api.print(&report["rows"], &keys.into_iter().flatten().chain(FIGURES).collect::<Vec<_>>())?;
         // If the count of the newest profiles failed, report that only after printing the rows. A failure for one tenant then does not
         // block billing for the others.
         counted.context(

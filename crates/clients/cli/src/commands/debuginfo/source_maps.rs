@@ -43,7 +43,7 @@ pub(super) fn find(root: &Path, files: &[PathBuf]) -> Vec<Candidate> {
         };
         others.push(Candidate { file: file.clone(), content });
     }
-    let mut all = Vec::from_iter(by_script.into_values().chain(others));
+    let mut all: Vec<_> = by_script.into_values().chain(others).collect();
     for candidate in &mut all {
         if matches!(&candidate.content, Content::Map { script } if script.contains("node_modules/")) {
             candidate.content = Content::Skipped("maps do not apply below node_modules");

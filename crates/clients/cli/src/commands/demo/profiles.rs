@@ -72,7 +72,7 @@ impl Template {
             location_id: frames.rsplit(';').filter_map(&mut locate).collect(),
             ..Sample::default()
         };
-        let mut samples = Vec::from_iter(stacks.iter().map(to_sample));
+        let mut samples: Vec<_> = stacks.iter().map(to_sample).collect();
         for (sample, (_, labels)) in samples.iter_mut().zip(stacks) {
             for (name, value) in labels {
                 let key = profile.string_table.len() as i64;
@@ -134,16 +134,15 @@ impl Generator {
             let server = if is_go { SERVER } else { PYTHON_SERVER };
             let usual = list_stacks(service)
                 .map(|(parts, endpoint, _)| (format!("{server};{}", parts.join(";")), vec![("span_name", endpoint)]));
-            let mut stacks = Vec::from_iter(usual.chain(is_go.then(|| (COLLECTOR.to_owned(), Vec::new()))));
+            let mut stacks: Vec<_> = usual.chain(is_go.then(|| (COLLECTOR.to_owned(), Vec::new()))).collect();
             if service.name == "checkout" {
                 let labels = vec![("span_name", "GET /cart"), ("trace_id", SLOW_TRACE), ("span_id", SLOW_SPAN)];
                 stacks.push(in_request(SLOW_REQUEST, labels));
             }
             Template::new(["cpu", "nanoseconds", "cpu", "nanoseconds"], &stacks)
         };
-        let held = Vec::from_iter(
-            HEAP.iter().map(|(stack, _)| *stack).chain([LEAK]).map(|stack| in_request(stack, Vec::new())),
-        );
+        let held: Vec<_> =
+            HEAP.iter().map(|(stack, _)| *stack).chain([LEAK]).map(|stack| in_request(stack, Vec::new())).collect();
         let locks = LOCKS.map(|(stack, _)| in_request(stack, Vec::new()));
         Self {
             began_ms,
@@ -183,18 +182,20 @@ impl Generator {
                     OUTLIER if number == 3 => 12.0,
                     _ => 1.0,
                 };
-                let mut values = Vec::from_iter(list_stacks(service).map(|(stack @ [handler, call, _], _, cores)| {
-                    // The load follows a daily cycle, plus a faster wave for each handler and some noise.
-                    let waves =
-                        0.25 * (TAU * (hours + 7.0) / 24.0).sin() + 0.05 * (hours * (3.0 + noise(handler))).sin();
-                    let load = 1.0
-                        + waves
-                        + 0.04 * noise((handler, age_ms))
-                        + 0.03 * noise((handler, &pod, age_ms))
-                        + 0.02 * noise(&pod);
-                    let samples = cores * fault(call) * load * (length_ms * 1_000_000 / SAMPLE_NS) as f64;
-                    (samples + 1.7 * samples.sqrt() * noise((stack, &pod, age_ms))) as i64 * SAMPLE_NS
-                }));
+                let mut values: Vec<_> = list_stacks(service)
+                    .map(|(stack @ [handler, call, _], _, cores)| {
+                        // The load follows a daily cycle, plus a faster wave for each handler and some noise.
+                        let waves =
+                            0.25 * (TAU * (hours + 7.0) / 24.0).sin() + 0.05 * (hours * (3.0 + noise(handler))).sin();
+                        let load = 1.0
+                            + waves
+                            + 0.04 * noise((handler, age_ms))
+                            + 0.03 * noise((handler, &pod, age_ms))
+                            + 0.02 * noise(&pod);
+                        let samples = cores * fault(call) * load * (length_ms * 1_000_000 / SAMPLE_NS) as f64;
+                        (samples + 1.7 * samples.sqrt() * noise((stack, &pod, age_ms))) as i64 * SAMPLE_NS
+                    })
+                    .collect();
                 // Append the CPU time of the garbage collector as the next sample value. The values must be in the order of the template's
                 // stacks, where the garbage collector follows the request handlers.
                 values.extend(is_go.then(|| values[0] / SAMPLE_NS / 7 * SAMPLE_NS));

@@ -134,9 +134,10 @@ impl<'a> StoredRuns<'a> {
 
         // Tell the stack filter that the benchmarked modules are the user's own code (`as_own`), so that it does not treat them as
         // libraries. The user's filter is appended last, so that it takes precedence.
-        let mut terms = Vec::from_iter(
-            function_regexes_for_benchmarked_modules(&builds[1]).iter().map(|it| format_filter_term("as_own", it)),
-        );
+        let mut terms: Vec<_> = function_regexes_for_benchmarked_modules(&builds[1])
+            .iter()
+            .map(|it| format_filter_term("as_own", it))
+            .collect();
         terms.push(format_filter_keeping_gc(filter));
         let with_tested_modules = StackFilter::parse(terms.join(" ").trim())?;
         setup.own_code = self.read_own_code(profile_type, &with_tested_modules).await?;
@@ -203,7 +204,7 @@ impl<'a> StoredRuns<'a> {
 
 fn to_relative(path: &Path, folder: &Path) -> String {
     let parts = path.strip_prefix(folder).unwrap_or(path).components();
-    Vec::from_iter(parts.map(|part| part.as_os_str().to_string_lossy())).join("/")
+    parts.map(|part| part.as_os_str().to_string_lossy()).collect::<Vec<_>>().join("/")
 }
 
 /// Builds a call tree from rows in depth-first order. The first row is the root.

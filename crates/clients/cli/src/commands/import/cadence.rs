@@ -125,7 +125,7 @@ mod tests {
         let units = units(vec![set("a", "x"), set("b", "x"), set("b", "")]).unwrap();
         let found = |ids: [&str; 3]| {
             let arrivals = ids.map(|id| arrivals(&[10], id));
-            Vec::from_iter(sample_labels(units.iter().zip(arrivals.iter().map(Vec::as_slice))))
+            sample_labels(units.iter().zip(arrivals.iter().map(Vec::as_slice))).into_iter().collect::<Vec<_>>()
         };
         assert_eq!(found(["1", "2", "2"]), ["handler"]);
         assert!(found(["", "", ""]).is_empty());

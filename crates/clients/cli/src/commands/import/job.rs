@@ -81,7 +81,9 @@ impl Job {
             // come from one process, and are imported as one profile.
             of_samples.extend(sample_labels(series()));
             let mut processes: BTreeMap<Unit, ProcessSeries<'_>> = BTreeMap::new();
-            series().for_each(|series| processes.entry(series.0.without(&of_samples)).or_default().push(series));
+            for series in series() {
+                processes.entry(series.0.without(&of_samples)).or_default().push(series);
+            }
             let work = stream::iter(&processes).map(|(process, series)| self.copy_process(process, series, window));
             stored += work.buffer_unordered(self.parallel).try_fold(0, async |sum, stored| Ok(sum + stored)).await?;
         }
@@ -152,9 +154,13 @@ impl Job {
         let request = self.request(process, with_samples, range, step).await?;
         // Record the attempt before the push. If this import is killed, the next one then checks whether the profile reached the target
         // server.
-        left.iter().try_for_each(|unit| self.done.begin(unit, at))?;
+        for unit in &left {
+            self.done.begin(unit, at)?;
+        }
         self.push(&request).await?;
-        left.iter().try_for_each(|unit| self.done.finish(unit, at))?;
+        for unit in &left {
+            self.done.finish(unit, at)?;
+        }
         Ok(with_samples.len() as u64)
     }
 

@@ -71,9 +71,15 @@ impl MergedProfile {
     /// total stays right.
     pub(super) fn finish(self, time_nanos: i64, duration_nanos: i64, divisor: u64) -> Profile {
         let mut profile = Profile { time_nanos, duration_nanos, ..self.profile };
-        (1..).zip(&mut profile.mapping).for_each(|(id, mapping)| mapping.id = id);
-        (1..).zip(&mut profile.function).for_each(|(id, function)| function.id = id);
-        (1..).zip(&mut profile.location).for_each(|(id, location)| location.id = id);
+        for (id, mapping) in (1..).zip(&mut profile.mapping) {
+            mapping.id = id;
+        }
+        for (id, function) in (1..).zip(&mut profile.function) {
+            function.id = id;
+        }
+        for (id, location) in (1..).zip(&mut profile.location) {
+            location.id = id;
+        }
         let divisor = i128::from(divisor.max(1));
         let mut rest = divisor / 2;
         for value in profile.sample.iter_mut().flat_map(|sample| &mut sample.value) {

@@ -32,7 +32,9 @@ impl Counters {
         let mut counters = Self { period: profile.period, ..Self::default() };
         for (key, sample) in sample_keys(profile).into_iter().zip(&profile.sample) {
             let sums = counters.sums.entry(key).or_insert_with(|| vec![0; columns]);
-            sums.iter_mut().zip(&sample.value).for_each(|(sum, value)| *sum = sum.saturating_add((*value).max(0)));
+            for (sum, value) in sums.iter_mut().zip(&sample.value) {
+                *sum = sum.saturating_add((*value).max(0));
+            }
         }
         counters
     }
@@ -136,7 +138,9 @@ fn sample_keys(profile: &Profile) -> Vec<u64> {
     let places: HashMap<u64, u64> = profile.location.iter().map(place).collect();
     let keys = profile.sample.iter().map(|sample| {
         let mut hasher = DefaultHasher::new();
-        sample.location_id.iter().for_each(|id| places.get(id).hash(&mut hasher));
+        for id in &sample.location_id {
+            places.get(id).hash(&mut hasher);
+        }
         // Leave numeric labels out of a sample's identity, as the server does. For example, the label with the allocation size is an
         // average that can change between files.
         let texts = sample.label.iter().filter(|label| label.str != 0);
@@ -185,11 +189,11 @@ mod tests {
 
     #[test]
     fn a_stack_that_vanishes_is_no_restart_unless_much_is_gone() {
-        let names = Vec::from_iter((0..50).map(|stack| format!("lock{stack}")));
+        let names: Vec<_> = (0..50).map(|stack| format!("lock{stack}")).collect();
         let counters = |stacks: usize, bytes| {
-            Counters::from_profile(&heap(&Vec::from_iter(
-                names[..stacks].iter().map(|name| (name.as_str(), [1, bytes, 0, 0])),
-            )))
+            Counters::from_profile(&heap(
+                &names[..stacks].iter().map(|name| (name.as_str(), [1, bytes, 0, 0])).collect::<Vec<_>>(),
+            ))
         };
         for (later, continues) in [(counters(49, 1002), true), (counters(30, 1002), false), (counters(49, 900), false)]
         {

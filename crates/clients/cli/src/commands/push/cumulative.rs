@@ -48,7 +48,7 @@ pub(super) fn plan(
         series.entry((key, cumulative_types(&profile), profile.period)).or_default().push(order);
     }
     let mut treatments = vec![None; files];
-    let keys = Vec::from_iter(series.keys().map(|(labels, types, _)| (labels.clone(), *types)));
+    let keys: Vec<_> = series.keys().map(|(labels, types, _)| (labels.clone(), *types)).collect();
     // Check whether the sampling rate changed within a series. Files with different rates cannot be subtracted from each other. So the
     // first file of each rate only serves as the baseline for the next, and its cumulative values are not stored.
     let has_other_rates = keys.chunk_by(PartialEq::eq).flat_map(|same| same.iter().map(|_| same.len() > 1));

@@ -129,7 +129,9 @@ async fn fetch_average(queries: &QueryClient, profile_type: &str) -> anyhow::Res
 fn scale_to(mut profile: Profile, average: f64) -> Bytes {
     let sum: f64 = profile.sample.iter().flat_map(|sample| &sample.value).map(|value| *value as f64).sum();
     let values = profile.sample.iter_mut().flat_map(|sample| &mut sample.value);
-    values.for_each(|value| *value = (*value as f64 * average / sum).round() as i64);
+    for value in values {
+        *value = (*value as f64 * average / sum).round() as i64;
+    }
     profile.sample.retain(|sample| sample.value.iter().any(|value| *value != 0));
     profile.encode_to_vec().into()
 }

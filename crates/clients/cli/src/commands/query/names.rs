@@ -30,6 +30,8 @@ pub(super) async fn label_values(view: &View, queries: &QueryClient, label: &str
 
 fn rows_and_table(view: &View, column: &'static str, names: &[String]) -> (Rows, String) {
     let mut rows = Rows::new(&[column]);
-    names.iter().for_each(|name| rows.push(vec![json!(name)]));
+    for name in names {
+        rows.push(vec![json!(name)]);
+    }
     (rows, names.iter().map(|name| format!("{}\n", view.screen.escape_name(name))).collect())
 }

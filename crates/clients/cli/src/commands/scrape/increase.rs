@@ -24,7 +24,9 @@ impl History {
     /// Sets the remembered counters to 0, so that nothing is subtracted from the next profile. This is for endpoints that already return
     /// only the increase since the previous request.
     pub(super) fn reset_counters(&mut self) {
-        self.0.iter_mut().for_each(|(counters, _)| counters.clear());
+        for (counters, _) in &mut self.0 {
+            counters.clear();
+        }
     }
 
     /// Records the next scraped profile, and returns the profiles to push for it.

@@ -273,7 +273,9 @@ mod tests {
     fn profiles_wait_in_order_while_the_server_is_away() {
         let outbox = outbox(&["a", "b", "c"]);
         assert_eq!(answer(&outbox, "unavailable").unwrap(), "abc");
-        (0..2 * ATTEMPTS_MAX).for_each(|_| assert_eq!(answer(&outbox, "unavailable").unwrap(), "abc"));
+        for _ in 0..2 * ATTEMPTS_MAX {
+            assert_eq!(answer(&outbox, "unavailable").unwrap(), "abc");
+        }
         assert_eq!(answer(&outbox, "").unwrap(), "abc");
         assert_eq!((outbox.counts(), outbox.state.borrow().bytes), ((3, 0), 0));
     }

@@ -164,7 +164,9 @@ impl<'a> Program<'a> {
         if step.is_restart && kind == Kind::Heap {
             print_to_stderr(&format!("{} has restarted", self.endpoint.show("")));
         }
-        step.profiles.iter().for_each(|profile| self.outbox.add(kind.name(), &self.labels, profile));
+        for profile in &step.profiles {
+            self.outbox.add(kind.name(), &self.labels, profile);
+        }
     }
 
     /// Prints a message when a fetch starts failing or recovers. `is_served` is true if the program has served this

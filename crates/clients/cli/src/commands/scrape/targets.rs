@@ -166,7 +166,7 @@ pub(super) fn list(
     }
     // If several targets have the same host, port and labels, append each one's URL path to its label `instance`. Otherwise the server
     // would treat them as one process.
-    let names = Vec::from_iter(targets.iter().map(|it| (it.endpoint.instance(), it.labels.clone())));
+    let names: Vec<_> = targets.iter().map(|it| (it.endpoint.instance(), it.labels.clone())).collect();
     for (target, name) in
         targets.iter_mut().zip(&names).filter(|(_, own)| names.iter().filter(|other| other == own).count() > 1)
     {

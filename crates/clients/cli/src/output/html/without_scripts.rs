@@ -66,7 +66,7 @@ fn write_graph(out: &mut String, page: &HtmlPage) {
     let bars = place_bars(page);
     let pixels_per_cost = GRAPH_WIDTH / bars[0].size();
     let names = std::iter::once("total").chain(page.nodes.iter().map(|(_, name, ..)| page.names[*name].as_str()));
-    let visible = Vec::from_iter(bars.iter().zip(names).filter(|(bar, _)| bar.size() * pixels_per_cost >= 1.0));
+    let visible: Vec<_> = bars.iter().zip(names).filter(|(bar, _)| bar.size() * pixels_per_cost >= 1.0).collect();
     let height = ROW_HEIGHT * visible.iter().map(|(bar, _)| bar.depth + 1).max().unwrap_or(0);
     let _ = writeln!(
         out,

@@ -67,7 +67,7 @@ impl Store {
                 minute * MINUTE,
             );
             let taken: Vec<_> = tasks.iter().flat_map(|task| &task.job.blocks).collect();
-            assert_eq!(taken.len(), BTreeSet::from_iter(&taken).len(), "two tasks share a block");
+            assert_eq!(taken.len(), taken.iter().collect::<BTreeSet<_>>().len(), "two tasks share a block");
             let Some(task) = tasks.first() else { return };
             let sources: Vec<_> = task.job.blocks.iter().map(|block| self.live.remove(block).unwrap()).collect();
             assert!(sources.len() == 1 || sources.iter().map(|(meta, _)| meta.bytes).sum::<u64>() <= bytes_max);
@@ -118,7 +118,9 @@ fn copies_on_two_ingesters_meet_when_their_own_window_is_complete() {
 #[test]
 fn a_year_has_a_block_a_week_and_expires_by_the_day() {
     let mut store = Store { rows_max: 1 << 20, retention_days: Some(400), ..Store::default() };
-    (0..364).for_each(|day| store.flush(0, day * DAY..=day * DAY + 9, 0));
+    for day in 0..364 {
+        store.flush(0, day * DAY..=day * DAY + 9, 0);
+    }
     for (day, blocks) in [(366, 52), (398, 52), (399, 51 + 7), (406, 50 + 14)] {
         store.settle(day * DAY);
         assert_eq!((store.live.len(), store.rows().len()), (blocks, 3640), "day {day}");
@@ -140,7 +142,7 @@ proptest! {
             all.extend(store.rows());
             store.retention_days = retention_days;
             store.settle(day * DAY);
-            prop_assert_eq!(store.rows(), Vec::from_iter(all.clone()));
+            prop_assert_eq!(store.rows(), all.clone().into_iter().collect::<Vec<_>>());
             let expires = |days: &RangeInclusive<i64>| retention_days.is_some_and(|kept| days.start() + kept <= day);
             prop_assert!(store.live.values().map(|(meta, _)| windows_of(meta, DAY * MINUTE)).filter(expires).all(|days| days.count() == 1));
         }
@@ -161,7 +163,7 @@ proptest! {
             }
         }
         store.settle(7 * DAY);
-        prop_assert_eq!(store.rows(), Vec::from_iter(all));
+        prop_assert_eq!(store.rows(), all.into_iter().collect::<Vec<_>>());
         prop_assert!(store.live.values().all(|(meta, _)| windows_of(meta, DAY * MINUTE).count() == 1));
     }
 }

@@ -81,7 +81,9 @@ impl Store {
             if tasks.is_empty() {
                 return;
             }
-            tasks.into_iter().for_each(|task| self.run(task));
+            for task in tasks {
+                self.run(task);
+            }
         }
         panic!("the planner keeps returning new tasks");
     }
@@ -109,7 +111,9 @@ fn a_day_of_many_ingesters_ends_with_one_partition_per_service() {
 #[test]
 fn one_huge_service_is_divided_by_time() {
     let mut store = Store::default();
-    (0..24).for_each(|hour| store.flush(hour, 0..1, 200 << 20));
+    for hour in 0..24 {
+        store.flush(hour, 0..1, 200 << 20);
+    }
     store.settle(30);
     assert_eq!(store.counts(), (6, 6));
 }
@@ -118,9 +122,13 @@ fn one_huge_service_is_divided_by_time() {
 fn an_open_window_waits_for_full_groups() {
     for services in [8, 600] {
         let mut store = Store::default();
-        (0..3).for_each(|_| store.flush(0, 0..services / 3, 1));
+        for _ in 0..3 {
+            store.flush(0, 0..services / 3, 1);
+        }
         assert_eq!(store.plan(1), []);
-        (0..9).for_each(|_| store.flush(0, 0..services / 3, 1));
+        for _ in 0..9 {
+            store.flush(0, 0..services / 3, 1);
+        }
         assert_eq!(store.plan(1).iter().map(|task| task.job.blocks.len()).collect::<Vec<_>>(), [4; 3]);
     }
 }

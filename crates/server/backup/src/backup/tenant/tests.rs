@@ -142,9 +142,9 @@ async fn a_backup_that_outlasts_its_blocks_goes_on_and_reads_no_block_twice() {
     let history = History::read(&world.backup, ProgressReporter::silent(&progress)).await.unwrap();
     assert_eq!(history.manifests[0].tenants["acme"].profiles, 2 + REPLACEMENTS / 2);
     let objects = world.backup.bucket.list("tenants/").await.unwrap();
-    let copied = BTreeSet::from_iter(objects.iter().filter_map(|object| parse_block_key(&object.key)));
+    let copied: BTreeSet<_> = objects.iter().filter_map(|object| parse_block_key(&object.key)).collect();
     let newest = world.servers.catalog.load(&world.tenant).await.unwrap();
-    assert_eq!(copied, BTreeSet::from_iter(newest.blocks.keys().copied()));
+    assert_eq!(copied, newest.blocks.keys().copied().collect::<BTreeSet<_>>());
 }
 
 #[tokio::test(start_paused = true)]

@@ -67,8 +67,8 @@ impl IngestionHealth {
 
     /// Writes one note for each cause, however many services it concerns.
     pub(super) fn write_notes(&self, suppressed: &BTreeMap<SuppressionReason, Vec<String>>) -> Vec<QueryResultCaveat> {
-        let mut notes =
-            Vec::from_iter(suppressed.iter().map(|(suppression, services)| suppression.to_note(&join_names(services))));
+        let mut notes: Vec<_> =
+            suppressed.iter().map(|(suppression, services)| suppression.to_note(&join_names(services))).collect();
         if let Some(since_ms) = self.since_ms.filter(|since_ms| self.until_ms < since_ms + GAP_NOTED_MS) {
             let text = format!(
                 "The server restarted or refused pushes at {}, so earlier gaps in the profiles are not reported.",

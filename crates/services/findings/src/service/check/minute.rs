@@ -117,10 +117,12 @@ impl CheckMinute for ProfileCheck {
         let mut found = TenantVerdicts { services: checks.len(), ..TenantVerdicts::default() };
         let mut is_troubled = task.known.list_incidents().next().is_some();
         for batch in split_into_batches(checks) {
-            let runs = Vec::from_iter(batch.into_iter().map(|check| Box::pin(check.run(minute.add_service()))));
+            let runs: Vec<_> = batch.into_iter().map(|check| Box::pin(check.run(minute.add_service()))).collect();
             let (checked_services, ()) = futures::join!(join_all(runs), minute.serve_batch());
             let has_new_fault = checked_services.iter().any(|checked| checked.has_new_fault);
-            checked_services.into_iter().for_each(|checked| self.keep(checked, &mut found, memory));
+            for checked in checked_services {
+                self.keep(checked, &mut found, memory);
+            }
             is_troubled |= has_new_fault;
             // The other batches can take minutes. If this fails, the verdicts are stored with the last ones.
             if has_new_fault && findings.commit(tenant, task.known, &found.verdicts, |_| ()).await.is_ok() {
@@ -168,7 +170,9 @@ impl SharedMinute<'_> {
         let MinuteTask { findings, tenant, .. } = self.task;
         let limits = findings.deps.limits.for_tenant(tenant);
         let troubled = known.iter().filter(|(_, known)| known.has_incident());
-        troubled.for_each(|(service, _)| _ = services.entry((*service).to_owned()).or_default());
+        for (service, _) in troubled {
+            services.entry((*service).to_owned()).or_default();
+        }
         services.retain(|service, _| is_watched(&limits, service) && (findings.deps.owns_service)(tenant, service));
 
         let mut old = std::mem::take(&mut memory.services);
@@ -213,7 +217,9 @@ impl TenantCheckState {
             self.listed_ms = until_ms;
         }
         self.names.extend(services.keys().cloned());
-        self.names.iter().for_each(|service| _ = services.entry(service.clone()).or_default());
+        for service in self.names.iter() {
+            services.entry(service.clone()).or_default();
+        }
         Ok(services)
     }
 }

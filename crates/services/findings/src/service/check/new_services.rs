@@ -59,7 +59,9 @@ impl FindingsService {
         let known = &self.load_retained(tenant).await?;
         let mut verdicts = Vec::new();
         let judged = known.findings.iter().filter(|stored| !stored.finding.kind.is_incident());
-        judged.for_each(|stored| _ = new.remove(&stored.finding.service));
+        for stored in judged {
+            new.remove(&stored.finding.service);
+        }
         for name in new.iter().take(*services_left) {
             *services_left -= 1;
             for (service, inventory) in &reader.list_services(&select_service(name), span).await? {

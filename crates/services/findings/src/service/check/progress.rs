@@ -111,7 +111,9 @@ impl CheckProgress {
     /// Makes the next check read the documents of some tenants again.
     pub(super) fn forget_documents(&self, is_outdated: impl Fn(&TenantId) -> bool) {
         let mut state = self.state.lock();
-        state.tenants.iter_mut().filter(|(life, _)| is_outdated(&life.tenant)).for_each(|(_, own)| own.known = None);
+        for (_, own) in state.tenants.iter_mut().filter(|(life, _)| is_outdated(&life.tenant)) {
+            own.known = None;
+        }
     }
 
     fn report_status(&self) -> PeerStatus {

@@ -114,8 +114,9 @@ impl ProfileReader {
             return Err(mismatch());
         };
         let mut by_service: BTreeMap<&str, Vec<&Labels>> = BTreeMap::new();
-        sets.iter()
-            .for_each(|set| by_service.entry(set.value_or_empty(label_name::SERVICE_NAME)).or_default().push(set));
+        for set in &sets {
+            by_service.entry(set.value_or_empty(label_name::SERVICE_NAME)).or_default().push(set);
+        }
         Ok(by_service
             .into_iter()
             .map(|(service, sets)| (service.to_owned(), ServiceInventory::new(&sets, version_labels)))
@@ -189,7 +190,9 @@ impl ProfileReader {
                 ProfileAggregationParams { profile_type, steps, group_by: Vec::new(), sample_labels, machines: None },
             );
             let mut fleet = ServiceUsageHistory::from_profile_values(selector, &readings, are_states, &version_labels);
-            fleet.processes.iter_mut().flat_map(|process| &mut process.points).for_each(|point| point.value *= factor);
+            for point in fleet.processes.iter_mut().flat_map(|process| &mut process.points) {
+                point.value *= factor;
+            }
             fleet
         })
         .await

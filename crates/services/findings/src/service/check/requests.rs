@@ -46,7 +46,8 @@ impl Prometheus {
     }
 
     fn list_headers(&self, tenant: &str) -> HeaderMap {
-        let mut headers = HeaderMap::from_iter(self.authorization.clone().map(|value| (AUTHORIZATION, value)));
+        let mut headers: HeaderMap =
+            self.authorization.clone().map(|value| (AUTHORIZATION, value)).into_iter().collect();
         if let Some(name) =
             HeaderValue::from_str(&self.tenant.replace("$tenant", tenant)).ok().filter(|it| !it.is_empty())
         {

@@ -192,9 +192,8 @@ fn count_services(
 ) -> Option<(ServiceCounts, BTreeSet<String>)> {
     let watched =
         || services.iter().filter(|(name, inventory)| is_watched(&reader.limits, name) && !inventory.types.is_empty());
-    let with_memory = BTreeSet::from_iter(
-        watched().filter(|(_, inventory)| inventory.can_show_leaks()).map(|(name, _)| service_key(name)),
-    );
+    let with_memory: BTreeSet<_> =
+        watched().filter(|(_, inventory)| inventory.can_show_leaks()).map(|(name, _)| service_key(name)).collect();
     let service_counts = ServiceCounts {
         until_ms,
         services: watched().count(),

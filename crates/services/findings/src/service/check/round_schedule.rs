@@ -129,7 +129,7 @@ impl FindingsService {
             let known = self.store.load(tenant).await?;
             let watched =
                 known.findings.iter().map(|stored| &stored.finding).filter(|it| is_watched(&limits, &it.service));
-            let verdicts = Vec::from_iter(watched.filter_map(|finding| judge_unseen(finding, now_ms)));
+            let verdicts: Vec<_> = watched.filter_map(|finding| judge_unseen(finding, now_ms)).collect();
             let document = self.commit(tenant, &known, &verdicts, |_| ()).await?;
             let document = self.remove_overdue(tenant, document).await?;
             self.note(tenant, notes, &document);

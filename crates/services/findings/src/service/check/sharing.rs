@@ -49,15 +49,15 @@ impl FindingsService {
     pub(super) async fn poll_peers(&self) {
         let answers =
             self.deps.members.broadcast::<PeerStatus>(ClusterBroadcastTopic::Checks, &PeerRequest::Status).await;
-        let names = BTreeSet::from_iter(answers.iter().filter(|it| it.result.is_ok()).map(|it| it.member.clone()));
+        let names: BTreeSet<_> = answers.iter().filter(|it| it.result.is_ok()).map(|it| it.member.clone()).collect();
         let mut peers = self.peers.0.lock();
         // A querier that has gone may have stored incidents, and sent none of them.
         let has_lost_one = !peers.names.is_subset(&names);
         peers.names = names;
         drop(peers);
         let is_alone = answers.len() == 1;
-        let changed =
-            BTreeSet::from_iter(answers.into_iter().filter_map(|it| it.result.ok()).flat_map(|it| it.changed));
+        let changed: BTreeSet<_> =
+            answers.into_iter().filter_map(|it| it.result.ok()).flat_map(|it| it.changed).collect();
         self.progress.forget_documents(|tenant| has_lost_one || !is_alone && changed.contains(tenant.as_str()));
     }
 

@@ -21,9 +21,15 @@ impl FindingsDocument {
         for verdict in verdicts.iter().cloned() {
             match verdict {
                 Verdict::Fault(fault) => self.apply_fault(*fault, now_ms),
-                Verdict::Lasts { id, at_ms } => self.find_mut(&id).into_iter().for_each(|it| it.confirm(at_ms)),
+                Verdict::Lasts { id, at_ms } => {
+                    if let Some(it) = self.find_mut(&id) {
+                        it.confirm(at_ms);
+                    }
+                }
                 Verdict::Over { id, at_ms, ending } => {
-                    self.find_mut(&id).into_iter().for_each(|it| it.resolve(at_ms, ending, now_ms));
+                    if let Some(it) = self.find_mut(&id) {
+                        it.resolve(at_ms, ending, now_ms);
+                    }
                 }
                 Verdict::Release(release) => self.apply_release(*release),
                 Verdict::LeaksChecked(key, coverage) => _ = self.leak_coverage.insert(key, coverage),
@@ -128,7 +134,9 @@ impl FindingsDocument {
     fn change_with_partners(&mut self, id: &str, change: impl Fn(&mut StoredFinding)) {
         let listed = self.find(id).and_then(|stored| stored.explained_by.clone()).unwrap_or_else(|| id.to_owned());
         let is_part = |it: &&mut StoredFinding| *it.explained_by.as_ref().unwrap_or(&it.finding.id) == listed;
-        self.findings.iter_mut().filter(is_part).for_each(change);
+        for stored in self.findings.iter_mut().filter(is_part) {
+            change(stored);
+        }
     }
 
     /// Dismisses the present and future findings of a service.
@@ -147,14 +155,16 @@ impl FindingsDocument {
     pub(crate) fn restore_service(&mut self, service: &str, by: &str, now_ms: i64) {
         self.dismissals.remove(service);
         let is_covered = |it: &&mut StoredFinding| it.finding.service == service && it.find_own_dismissal().is_none();
-        self.findings.iter_mut().filter(is_covered).for_each(|stored| stored.restore(by, now_ms));
+        for stored in self.findings.iter_mut().filter(is_covered) {
+            stored.restore(by, now_ms);
+        }
     }
 
     /// Brings the findings into line with the time, with the dismissals of their services, and with their explanations.
     pub(crate) fn settle(&mut self, now_ms: i64) {
         self.dismissals.retain(|_, dismissal| dismissal.is_in_force(now_ms));
         let explanations = self.findings.iter().map(|stored| &stored.finding).filter(|it| !it.kind.is_incident());
-        let are_resolved = BTreeMap::from_iter(explanations.map(|it| (it.id.clone(), it.resolved_ms.is_some())));
+        let are_resolved: BTreeMap<_, _> = explanations.map(|it| (it.id.clone(), it.resolved_ms.is_some())).collect();
         for stored in &mut self.findings {
             stored.settle(self.dismissals.get(&stored.finding.service), now_ms);
             // An incident that outlasts its explanation stands alone again.

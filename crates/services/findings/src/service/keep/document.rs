@@ -228,7 +228,7 @@ impl FindingsDocument {
     pub(crate) fn count_open(&self, is_counted: impl Fn(&Finding) -> bool) -> OpenCounts {
         let open = self.findings.iter().filter(|stored| stored.finding.state == FindingState::Open);
         let listed = open.filter(|stored| stored.explained_by.is_none());
-        let counted = Vec::from_iter(listed.map(|stored| &stored.finding).filter(|finding| is_counted(finding)));
+        let counted: Vec<_> = listed.map(|stored| &stored.finding).filter(|finding| is_counted(finding)).collect();
         FindingKind::ALL.map(|kind| counted.iter().filter(|finding| finding.kind == kind).count())
     }
 }

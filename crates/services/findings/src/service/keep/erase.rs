@@ -28,7 +28,9 @@ impl FindingsDocument {
         self.dismissals
             .retain(|service, it| !(deleted.selects_whole(service) && is_hit(service, it.since_ms, it.since_ms)));
         // A receiver's answer can quote what it was sent.
-        self.failures.values_mut().for_each(|reason| "its last request failed".clone_into(reason));
+        for reason in self.failures.values_mut() {
+            "its last request failed".clone_into(reason);
+        }
         // Its notes can name functions and pods. Without it, the start page judges the services itself until the next check.
         self.incident_check = None;
         self.releases.retain(|StoredRelease { release, .. }| {

@@ -68,7 +68,7 @@ impl AlertSender {
             self.until_repeat = Pause::begin(service.outbox.pace, &service.deps.clock);
             tenants.extend(self.tenants.keys().cloned());
         }
-        let reads = Vec::from_iter(tenants.iter().map(|tenant| TenantAlerts::read(service, tenant, address)));
+        let reads: Vec<_> = tenants.iter().map(|tenant| TenantAlerts::read(service, tenant, address)).collect();
         let mut renewed = Vec::new();
         for (tenant, read) in tenants.iter().zip(run_in_batches(reads).await) {
             match read {
@@ -93,7 +93,7 @@ impl AlertSender {
             receipts.extend(outcome.as_ref().and_then(|outcome| own.into_receipt(tenant, outcome)));
         }
         // A receipt that fails is made again at the next repeat.
-        run_in_batches(Vec::from_iter(receipts.iter().map(|receipt| receipt.store(service)))).await;
+        run_in_batches(receipts.iter().map(|receipt| receipt.store(service)).collect::<Vec<_>>()).await;
         // Any querier sends the change that it has made, but only the tenant's owner repeats it.
         if !is_failing {
             self.tenants.retain(|tenant, _| !tenants.contains(tenant) || (service.deps.owns)(tenant));
@@ -125,7 +125,7 @@ impl AlertSender {
         address: &Address,
         tenants: &BTreeSet<TenantId>,
     ) -> Option<Result<(), Failure>> {
-        let alerts = Vec::from_iter(tenants.iter().filter_map(|tenant| self.tenants.get(tenant)).flatten());
+        let alerts: Vec<_> = tenants.iter().filter_map(|tenant| self.tenants.get(tenant)).flatten().collect();
         let mut outcome = Ok(());
         for batch in alerts.chunks(BATCH_MAX) {
             let body = batch.iter().map(|(labels, alert)| alert.to_json(labels, service.now_ms())).collect();

@@ -98,7 +98,7 @@ impl ChatSender {
     }
 
     async fn store_receipts(&mut self, service: &FindingsService, round: &mut SendRound) {
-        let writes = Vec::from_iter(self.receipts.iter().map(|receipt| receipt.store(service)));
+        let writes: Vec<_> = self.receipts.iter().map(|receipt| receipt.store(service)).collect();
         let mut are_stored = run_in_batches(writes).await.into_iter();
         self.receipts.retain(|_| are_stored.next() != Some(true));
         round.unfinished.extend(self.receipts.iter().map(|receipt| receipt.tenant.clone()));
@@ -111,7 +111,7 @@ async fn read_pending(
     tenants: &BTreeSet<TenantId>,
     round: &mut SendRound,
 ) -> (BTreeMap<TenantId, Receiver>, Vec<Entry>) {
-    let reads = Vec::from_iter(tenants.iter().map(|tenant| TenantChat { service, tenant }.read(address)));
+    let reads: Vec<_> = tenants.iter().map(|tenant| TenantChat { service, tenant }.read(address)).collect();
     let mut receivers = BTreeMap::new();
     let mut pending = Vec::new();
     for (tenant, read) in tenants.iter().zip(run_in_batches(reads).await) {
@@ -136,8 +136,8 @@ async fn claim_pending(
     receivers: &mut BTreeMap<TenantId, Receiver>,
     round: &mut SendRound,
 ) -> Vec<Entry> {
-    let claims =
-        Vec::from_iter(receivers.iter().map(|(tenant, receiver)| TenantChat { service, tenant }.claim(receiver)));
+    let claims: Vec<_> =
+        receivers.iter().map(|(tenant, receiver)| TenantChat { service, tenant }.claim(receiver)).collect();
     let pending = run_in_batches(claims).await.concat();
     let unclaimed = receivers.extract_if(.., |tenant, _| pending.iter().all(|entry| entry.tenant != *tenant));
     round.unfinished.extend(unclaimed.map(|(tenant, _)| tenant));

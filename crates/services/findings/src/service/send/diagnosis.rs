@@ -56,7 +56,7 @@ impl FindingsService {
             return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
         }
         let now_ms = self.now_ms();
-        let tests = Vec::from_iter(valid.iter().map(|receiver| self.test_receiver(tenant, receiver, now_ms)));
+        let tests: Vec<_> = valid.iter().map(|receiver| self.test_receiver(tenant, receiver, now_ms)).collect();
         let mut receivers = join_all(tests).await;
         let forget_failures = |document: &mut FindingsDocument| {
             document.failures.retain(|title, _| receivers.iter().any(|it| it.receiver == *title && !it.is_accepted));

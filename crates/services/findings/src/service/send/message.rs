@@ -98,7 +98,9 @@ impl Message {
     pub(super) fn compose(entries: Vec<Entry>, length_max: usize) -> Self {
         let mut entries = sort_by_urgency(entries);
         if count_fitting(&entries, length_max) < entries.len() {
-            entries.iter_mut().for_each(|entry| entry.details.clear());
+            for entry in &mut entries {
+                entry.details.clear();
+            }
         }
         let count = count_fitting(&entries, length_max).max(1).min(entries.len());
         let rest = entries.split_off(count);
@@ -111,7 +113,7 @@ impl Message {
         let mut parts = Vec::new();
         for entries in self.entries.chunk_by(|left, right| left.tenant == right.tenant) {
             let lines = entries.iter().flat_map(|entry| [entry.line.as_str(), &entry.details]);
-            parts.push(write_heading(&entries[0]) + &String::from_iter(lines));
+            parts.push(write_heading(&entries[0]) + &lines.into_iter().collect::<String>());
         }
         let waiting = self.rest.len() + waiting_elsewhere;
         parts.extend((waiting > 0).then(|| format!("{waiting} more will follow.")));

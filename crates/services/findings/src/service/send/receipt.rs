@@ -55,7 +55,9 @@ impl Receipt {
             Err(reason) => _ = document.failures.insert(title.clone(), reason.clone()),
             Ok(_) => _ = document.failures.remove(title),
         }
-        self.outcome.iter().flatten().for_each(|delivery| delivery.note_in(document, name));
+        for delivery in self.outcome.iter().flatten() {
+            delivery.note_in(document, name);
+        }
     }
 }
 

@@ -47,7 +47,8 @@ impl FindingsService {
         let posted = alerts.len();
         let now_ms = self.now_ms();
         let directory = self.read_directory(tenant).await?;
-        let to_firings = move || Vec::from_iter(alerts.iter().filter_map(|alert| to_firing(alert, &directory, now_ms)));
+        let to_firings =
+            move || alerts.iter().filter_map(|alert| to_firing(alert, &directory, now_ms)).collect::<Vec<_>>();
         let mut firings = run_blocking(to_firings).await?;
         let limits = self.deps.limits.for_tenant(tenant);
         firings.retain(|firing| is_watched(&limits, &firing.service));
@@ -64,7 +65,7 @@ impl FindingsService {
     /// Gives the answer that a chat would get now for an alert with these `labels`, which are written as `name=value,name=value`.
     pub(crate) async fn explain_alert(&self, tenant: &TenantId, labels: &str) -> Result<AlertExplanation, StatusError> {
         let pairs = labels.split(',').filter_map(|pair| pair.split_once('='));
-        let labels = BTreeMap::from_iter(pairs.map(|(name, value)| (name.trim().to_owned(), value.to_owned())));
+        let labels: BTreeMap<_, _> = pairs.map(|(name, value)| (name.trim().to_owned(), value.to_owned())).collect();
         let directory = self.read_directory(tenant).await?;
         let name = name_alert(&labels);
         let Some(service) = directory.find_service(&labels) else {

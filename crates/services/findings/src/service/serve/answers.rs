@@ -35,7 +35,7 @@ pub(crate) struct FindingFilter<'a> {
 
 /// Lists each incident that a regression, a leak or an outlier explains as a part of that finding.
 fn fold_incidents(findings: &mut Vec<StoredFinding>) {
-    for stored in Vec::from_iter(findings.extract_if(.., |it| it.explained_by.is_some())) {
+    for stored in findings.extract_if(.., |it| it.explained_by.is_some()).collect::<Vec<_>>() {
         let mut all = findings.iter_mut().map(|it| &mut it.finding);
         let Some(finding) = all.find(|it| stored.explained_by.as_ref() == Some(&it.id)) else {
             findings.push(stored);
@@ -78,7 +78,7 @@ fn fold(findings: &mut Vec<StoredFinding>, id: Option<&str>) {
     let named = findings.iter().find(|stored| Some(&*stored.finding.id) == id);
     let listed = named.map(|stored| stored.explained_by.as_ref().unwrap_or(&stored.finding.id).clone());
     let is_part = |it: &&StoredFinding| listed.as_ref() == Some(it.explained_by.as_ref().unwrap_or(&it.finding.id));
-    let mut parts = Vec::from_iter(findings.iter().filter(is_part).cloned());
+    let mut parts: Vec<_> = findings.iter().filter(is_part).cloned().collect();
     fold_incidents(findings);
     fold_advice(findings);
     if id.is_some() {
@@ -91,11 +91,13 @@ fn fold(findings: &mut Vec<StoredFinding>, id: Option<&str>) {
 /// Flags the silences of a tenant that sends nothing at all, if there are several, and returns the note about them.
 fn mark_stall(findings: &mut [StoredFinding]) -> Option<QueryResultCaveat> {
     let is_silence = |it: &&mut Finding| it.trouble == TroubleKind::Silence && it.state == FindingState::Open;
-    let silences = Vec::from_iter(findings.iter_mut().map(|stored| &mut stored.finding).filter(is_silence));
+    let silences: Vec<_> = findings.iter_mut().map(|stored| &mut stored.finding).filter(is_silence).collect();
     if silences.len() < 2 {
         return None;
     }
-    silences.into_iter().for_each(|finding| finding.is_part_of_stall = true);
+    for finding in silences {
+        finding.is_part_of_stall = true;
+    }
     let text = "No service sends profiles. Check the agents, and their way to this server, before the services.";
     Some(QueryResultCaveat::new("all_silent", text.to_owned()))
 }
@@ -130,7 +132,9 @@ impl FindingsService {
         document.findings.retain(|stored| is_watched(&limits, &stored.finding.service));
         document.releases.retain(|stored| is_watched(&limits, &stored.release.service));
         fold(&mut document.findings, id);
-        document.findings.iter_mut().for_each(|stored| stored.finding.present(&prices));
+        for stored in &mut document.findings {
+            stored.finding.present(&prices);
+        }
         Ok(document)
     }
 
@@ -155,7 +159,7 @@ impl FindingsService {
             notes.extend(check.suppressions);
             notes.extend(check.is_stalled.then(|| mark_stall(&mut document.findings)).flatten());
         }
-        let mut dismissals = Vec::from_iter(document.dismissals.into_values());
+        let mut dismissals: Vec<_> = document.dismissals.into_values().collect();
         dismissals.retain(|dismissal| filter.service.is_none() || filter.service == dismissal.service.as_deref());
         let matches = |finding: &Finding| {
             filter.state.is_none_or(|state| state == finding.state)

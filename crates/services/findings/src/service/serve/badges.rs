@@ -30,27 +30,27 @@ impl StoredFindings for FindingsService {
         let Some(check) = document.find_current_check(self.now_ms()) else { return Ok(None) };
         let mut badges = list_incident_badges(&document, |finding| self.present(tenant, finding));
         let has_no_badge = |note: &&Badge| badges.binary_search_by(|badge| badge.service.cmp(&note.service)).is_err();
-        let harmless = Vec::from_iter(check.notes.iter().filter(has_no_badge).cloned());
+        let harmless: Vec<_> = check.notes.iter().filter(has_no_badge).cloned().collect();
         badges.extend(harmless);
         badges.retain(|badge| is_watched(&limits, &badge.service));
         let note = || {
             let services = format_count_with_noun(check.failed, "service");
             QueryResultCaveat::new("leads_left_out", format!("The last check for incidents failed for {services}."))
         };
-        Ok(Some(BadgeList { badges, findings: Vec::new(), notes: Vec::from_iter((check.failed > 0).then(note)) }))
+        Ok(Some(BadgeList { badges, findings: Vec::new(), notes: (check.failed > 0).then(note).into_iter().collect() }))
     }
 }
 
 /// Returns one badge for each service with open incidents, sorted by service.
 fn list_incident_badges(document: &FindingsDocument, present: impl Fn(&Finding) -> Finding) -> Vec<Badge> {
-    let mut open = Vec::from_iter(document.list_incidents().filter(|it| it.finding.state == FindingState::Open));
+    let mut open: Vec<_> = document.list_incidents().filter(|it| it.finding.state == FindingState::Open).collect();
     open.sort_by_key(|it| {
         (&it.finding.service, Reverse(it.finding.seen_ms), it.detector_state.rank.unwrap_or(usize::MAX))
     });
     let to_badge = |incidents: &[&StoredFinding]| {
         let Finding { service, change, function, .. } = present(&incidents[0].finding);
         // Profiles do not show which of two faults has caused the other.
-        let text = Vec::from_iter(incidents.iter().take(2).map(|it| present(&it.finding).summary)).join(" ");
+        let text = incidents.iter().take(2).map(|it| present(&it.finding).summary).collect::<Vec<_>>().join(" ");
         Badge {
             service,
             tenant: None,

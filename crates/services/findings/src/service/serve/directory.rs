@@ -57,10 +57,10 @@ impl Directory {
     pub(super) fn find_service(&self, alert: &BTreeMap<String, String>) -> Option<&str> {
         let namespace = find_label(alert, Namespace);
         let container = find_label(alert, Container);
-        let by_name = |name: &str| Vec::from_iter(self.by_name.get(name).into_iter().flatten());
+        let by_name = |name: &str| self.by_name.get(name).into_iter().flatten().collect::<Vec<_>>();
         let of_workloads =
             list_values(alert, &WORKLOAD_LABELS).flat_map(|name| [by_name(name), self.list_pods_of(name)]);
-        let of_pod = find_label(alert, Pod).map(|pod| Vec::from_iter(self.by_pod.get(pod).into_iter().flatten()));
+        let of_pod = find_label(alert, Pod).map(|pod| self.by_pod.get(pod).into_iter().flatten().collect::<Vec<_>>());
         let of_names = list_values(alert, &SERVICE_LABELS).chain(container).map(by_name);
 
         let mut left = BTreeSet::new();

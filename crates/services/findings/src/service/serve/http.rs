@@ -52,7 +52,7 @@ struct Request {
 impl Request {
     fn new(tenancy: TenancyMode, headers: &HeaderMap, RawQuery(query): RawQuery) -> Result<Self, StatusError> {
         let pairs = url::form_urlencoded::parse(query.as_deref().unwrap_or_default().as_bytes()).into_owned();
-        let pairs = Vec::from_iter(pairs.filter(|(_, value)| !value.is_empty()));
+        let pairs: Vec<_> = pairs.filter(|(_, value)| !value.is_empty()).collect();
         Ok(Self { tenants: tenancy.tenants(headers)?, params: parameters_from_pairs(&pairs) })
     }
 
@@ -271,7 +271,7 @@ async fn explanation(
 ) -> Result<Json<AlertExplanation>, HttpError> {
     let tenants = tenancy.tenants(&headers)?;
     let tenant = tenants.require_single_tenant("an alert")?;
-    let pairs = Vec::from_iter(url::form_urlencoded::parse(query.unwrap_or_default().as_bytes()).into_owned());
+    let pairs: Vec<_> = url::form_urlencoded::parse(query.unwrap_or_default().as_bytes()).into_owned().collect();
     let ExplanationParameters { labels } = parameters_from_pairs(&pairs);
     Ok(Json(Box::pin(findings.explain_alert(tenant, &labels)).await?))
 }

@@ -47,7 +47,7 @@ impl FindingsService {
     ) -> Result<FindingList, StatusError> {
         let mut lists = Vec::new();
         for some in tenants.names.chunks(TENANTS_AT_ONCE) {
-            let reads = Vec::from_iter(some.iter().map(|tenant| self.list_findings(tenant, filter)));
+            let reads: Vec<_> = some.iter().map(|tenant| self.list_findings(tenant, filter)).collect();
             lists.extend(try_join_all(reads).await?);
         }
         Ok(join_findings(tenants, lists, filter.limit))
@@ -62,7 +62,7 @@ impl FindingsService {
     ) -> Result<ReleasesResponse, StatusError> {
         let mut lists = Vec::new();
         for some in tenants.names.chunks(TENANTS_AT_ONCE) {
-            let reads = Vec::from_iter(some.iter().map(|tenant| self.list_releases(tenant, service, version, limit)));
+            let reads: Vec<_> = some.iter().map(|tenant| self.list_releases(tenant, service, version, limit)).collect();
             lists.extend(try_join_all(reads).await?);
         }
         Ok(join_releases(tenants, lists, limit))
@@ -95,8 +95,12 @@ impl FindingsService {
 
 fn join_findings(tenants: ListedTenants<'_>, mut lists: Vec<FindingList>, limit: usize) -> FindingList {
     for (tenant, list) in tenants.names.iter().zip(&mut lists).filter(|_| tenants.are_shown) {
-        list.findings.iter_mut().for_each(|finding| finding.tenant = tenant.to_string());
-        list.dismissals.iter_mut().for_each(|dismissal| dismissal.tenant = tenant.to_string());
+        for finding in &mut list.findings {
+            finding.tenant = tenant.to_string();
+        }
+        for dismissal in &mut list.dismissals {
+            dismissal.tenant = tenant.to_string();
+        }
     }
     let mut all = lists.remove(0);
     for FindingList { findings, total, checked, price_note, dismissals, notes, .. } in lists {

@@ -23,7 +23,9 @@ pub(super) fn combine(
         let mut there: HashMap<Signature, Vec<bool>> = HashMap::new();
         for series in series {
             let moments = there.entry(signature(series, labels)).or_insert_with(|| vec![false; steps.count]);
-            moments.iter_mut().zip(&series.values).for_each(|(there, value)| *there |= value.is_some());
+            for (there, value) in moments.iter_mut().zip(&series.values) {
+                *there |= value.is_some();
+            }
         }
         there
     };
@@ -50,8 +52,12 @@ pub(super) fn combine(
         BinaryOp::And => left.iter().try_for_each(|series| keep(series, &in_right, Some(true)))?,
         BinaryOp::Unless => left.iter().try_for_each(|series| keep(series, &in_right, Some(false)))?,
         _ => {
-            left.iter().try_for_each(|series| keep(series, &in_left, None))?;
-            right.iter().try_for_each(|series| keep(series, &in_left, Some(false)))?;
+            for series in left {
+                keep(series, &in_left, None)?;
+            }
+            for series in right {
+                keep(series, &in_left, Some(false))?;
+            }
         }
     }
     Ok(result.finish())

@@ -74,8 +74,16 @@ impl NodeNames {
     pub(super) fn visit(&self, nodes: Range<u32>, mut visit: impl FnMut(u32, u32)) {
         let indexes = nodes.start as usize..nodes.end as usize;
         match self {
-            Self::Short(names) => nodes.zip(&names[indexes]).for_each(|(node, name)| visit(node, (*name).into())),
-            Self::Long(names) => nodes.zip(&names[indexes]).for_each(|(node, name)| visit(node, *name)),
+            Self::Short(names) => {
+                for (node, name) in nodes.zip(&names[indexes]) {
+                    visit(node, (*name).into());
+                }
+            }
+            Self::Long(names) => {
+                for (node, name) in nodes.zip(&names[indexes]) {
+                    visit(node, *name);
+                }
+            }
         }
     }
 

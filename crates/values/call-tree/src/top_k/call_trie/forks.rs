@@ -40,7 +40,9 @@ pub(super) fn list_forks(jumps: &[Jump], node_names: &NodeNames) -> Vec<Place> {
     let rank = |node: u32| forks.count_before(node) as usize;
     // Each fork takes one entry for its header, one for its first child, and one for each jump.
     let mut headers = vec![0_u32; forks.len() + 1];
-    jumps.iter().for_each(|jump| headers[rank(jump.parent) + 1] += 1);
+    for jump in jumps {
+        headers[rank(jump.parent) + 1] += 1;
+    }
     for fork in 0..forks.len() {
         headers[fork + 1] += headers[fork] + 2;
     }

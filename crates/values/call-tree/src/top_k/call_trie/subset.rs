@@ -34,10 +34,14 @@ impl CallTrie {
         text_of_name_id: impl Fn(NameId) -> &'a str,
     ) -> Self {
         let mut is_kept = vec![false; source_node_count.max(1)];
-        kept_nodes_to_renumber.iter().for_each(|(node, _)| is_kept[*node as usize] = true);
+        for (node, _) in kept_nodes_to_renumber.iter() {
+            is_kept[*node as usize] = true;
+        }
         let mut chains = Chains::new(find_chains(is_kept, parent_of));
         let jumps = chains.place_in_preorder();
-        kept_nodes_to_renumber.iter_mut().for_each(|(node, _)| *node = chains.renumber(*node));
+        for (node, _) in kept_nodes_to_renumber.iter_mut() {
+            *node = chains.renumber(*node);
+        }
 
         let mut node_names = vec![NONE; chains.list.iter().map(|chain| chain.nodes.len()).sum()];
         let mut new_names = Vec::new();
@@ -98,8 +102,8 @@ impl Chains {
     /// Gives each chain its place, and returns the jumps of the trie. A chain is followed by the chains that branch off it, the deepest first.
     fn place_in_preorder(&mut self) -> Vec<Jump> {
         // The branches of each chain are adjacent in this order, and the one to place first is last.
-        let mut branches =
-            Vec::from_iter((1_u32..).zip(&self.list[1..]).map(|(at, chain)| (chain.parent, Reverse(at))));
+        let mut branches: Vec<_> =
+            (1_u32..).zip(&self.list[1..]).map(|(at, chain)| (chain.parent, Reverse(at))).collect();
         branches.sort_unstable();
         let mut first_branches = vec![0];
         let mut passed = 0;

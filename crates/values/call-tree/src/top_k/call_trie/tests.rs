@@ -32,7 +32,7 @@ fn assert_forks(trie: &CallTrie, parents: &[u32], place: Place) {
     assert_eq!(trie.next_fork(place), (place.node..parents.len() as u32).find(is_fork).unwrap_or(NONE));
     let expected = list_children(parents, place.node);
     let children = if expected.len() == 1 { vec![trie.skip(place, 1)] } else { trie.fork_children(place).to_vec() };
-    assert_eq!(Vec::from_iter(children.iter().map(|child| child.node)), expected);
+    assert_eq!(children.iter().map(|child| child.node).collect::<Vec<_>>(), expected);
     for child in children {
         assert_eq!(child.name, trie.name_id_of(child.node));
         assert_eq!(trie.parent_of(child.node), place.node);
@@ -43,16 +43,16 @@ fn assert_forks(trie: &CallTrie, parents: &[u32], place: Place) {
 proptest! {
     #[test]
     fn a_subset_has_the_kept_paths_in_preorder(parents in trees(100), kept in prop::collection::vec(any::<Index>(), 0..30)) {
-        let kept = Vec::from_iter(kept.iter().map(|node| node.index(parents.len()) as u32));
-        let texts = Vec::from_iter((0..parents.len()).map(|node| node.to_string()));
-        let mut renumbered = Vec::from_iter(kept.iter().map(|node| (*node, *node)));
+        let kept = kept.iter().map(|node| node.index(parents.len()) as u32).collect::<Vec<_>>();
+        let texts = (0..parents.len()).map(|node| node.to_string()).collect::<Vec<_>>();
+        let mut renumbered = kept.iter().map(|node| (*node, *node)).collect::<Vec<_>>();
         let parent_of = |node: u32| parents[node as usize];
         let built = CallTrie::from_tree_subset(&mut renumbered, parents.len(), parent_of, |node| node, |name| &texts[name as usize]);
 
         let order = walk(&parents, &kept, 0);
         let new_id = |old: u32| order.iter().position(|node| *node == old).unwrap() as u32;
         prop_assert!(renumbered.iter().all(|(new, old)| *new == new_id(*old)));
-        let new_parents = Vec::from_iter(order.iter().map(|old| new_id(parent_of(*old))));
+        let new_parents = order.iter().map(|old| new_id(parent_of(*old))).collect::<Vec<_>>();
         for trie in [CallTrie::decode(&built.encode()).unwrap(), built] {
             prop_assert_eq!(trie.node_count(), order.len());
             assert_forks(&trie, &new_parents, trie.root());
@@ -64,7 +64,7 @@ proptest! {
 
     #[test]
     fn only_nodes_in_preorder_are_accepted(parents in trees(12)) {
-        let all = Vec::from_iter(0..parents.len() as u32);
+        let all = (0..parents.len() as u32).collect::<Vec<_>>();
         let trie = CallTrie::from_preorder(parents.clone(), vec![0; parents.len()], "a".to_owned(), vec![1]);
         prop_assert_eq!(trie.is_some(), walk(&parents, &all, 0) == all);
         if let Some(trie) = trie {

@@ -54,7 +54,7 @@ impl BaseList {
 /// Finds the base list of each list. A list is `None` if no later query will have it, so that matching it would not pay.
 pub(in crate::top_k) fn find_base_lists(lists: &[Option<&Arc<NameList>>]) -> Vec<Option<BaseList>> {
     let mut found = vec![None; lists.len()];
-    let mut lasting = Vec::from_iter((0_u32..).zip(lists).filter_map(|(position, list)| Some((position, (*list)?))));
+    let mut lasting: Vec<_> = (0_u32..).zip(lists).filter_map(|(position, list)| Some((position, (*list)?))).collect();
     if !(2..=LISTS_MAX).contains(&lasting.len()) {
         return found;
     }
@@ -132,7 +132,7 @@ mod tests {
             .map(|names| Arc::new(NameList::from_names(names)));
         let describe = |lists: &[Option<&Arc<NameList>>]| {
             let names_of = |base: BaseList| [0, 1, 2, 3].map(|name| base.find(name));
-            Vec::from_iter(find_base_lists(lists).into_iter().map(|base| base.map(names_of)))
+            find_base_lists(lists).into_iter().map(|base| base.map(names_of)).collect::<Vec<_>>()
         };
         let in_first = |position| Some([Some((position, 2)), None, Some((position, 1)), Some((position, 3))]);
         assert_eq!(describe(&[Some(&other), Some(&first), Some(&later)]), [None, None, in_first(1)]);

@@ -32,7 +32,8 @@ fn partition(service: usize, day: usize, stacks: usize) -> Tree {
     let mut tree = Tree::new();
     for stack in 0..stacks {
         let owner = if stack % 5 == 0 { "library".to_owned() } else { format!("service{service}") };
-        let path = Vec::from_iter([3, 17, 101, usize::MAX].map(|width| format!("{owner}.f{}", stack % width)));
+        let path: Vec<_> =
+            [3, 17, 101, usize::MAX].map(|width| format!("{owner}.f{}", stack % width)).into_iter().collect();
         let cost = (1_000_000 + 1000 * ((stack * 7 + day * 13 + service * 29) % 100)) / (stack + 1);
         tree.add(path.iter().map(String::as_str), cost as i64);
     }
@@ -56,14 +57,18 @@ fn count_work(fleet: Fleet) -> usize {
         let mut all = SumSet::default();
         for trees in &members {
             let mut own = SumSet::new(TopKDemand { whole: offer.clone(), ..demand.clone() });
-            trees.iter().for_each(|tree| own.add(tree.clone()));
+            for tree in trees {
+                own.add(tree.clone());
+            }
             let received = match own.into_response() {
                 SentSums::Top(top) => vec![TrieSum::from(&top)],
                 SentSums::Trees(trees, _) => trees,
                 SentSums::Whole(_) => panic!("{fleet:?} was merged by name"),
             };
             sent += received.iter().map(TrieSum::len).sum::<usize>();
-            received.into_iter().for_each(|tree| all.add(tree));
+            for tree in received {
+                all.add(tree);
+            }
         }
         match HeaviestCallTreeNodes::search_server_results([all], MAX_NODES, &demand) {
             TopKSearchOutcome::Exact(top_k) => {
@@ -88,8 +93,8 @@ fn twice_the_fleet_or_half_the_memory_costs_at_most_two_and_a_half_times_the_wor
         |fleet| Fleet { offer_bytes: fleet.offer_bytes / 2, ..fleet },
     ];
     for change in changes {
-        let fleets = Vec::from_iter(std::iter::successors(Some(small), |fleet| Some(change(*fleet))).take(3));
-        let work = Vec::from_iter(fleets.iter().copied().map(count_work));
+        let fleets: Vec<_> = std::iter::successors(Some(small), |fleet| Some(change(*fleet))).take(3).collect();
+        let work: Vec<_> = fleets.iter().copied().map(count_work).collect();
         assert!(work.windows(2).all(|pair| 2 * pair[1] <= 5 * pair[0]), "{work:?} up to {:?}", fleets[2]);
     }
 }

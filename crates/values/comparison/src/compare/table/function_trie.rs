@@ -47,12 +47,16 @@ impl FunctionTrie {
         let NumberedPaths { call_paths, places, numbers, .. } = numbered;
         let paths = &numbered.paths.stored;
         let mut columns = vec![NO_COLUMN; numbers.count()];
-        (0..).zip(wanted).for_each(|(column, function)| columns[*function] = column);
-        let by_name = Vec::from_iter((0..paths.names().len() as u32).map(|name| {
-            let (function, is_on_both_sides) = numbers.of_name(name)?;
-            // A name that a minifier generated can mean a different function in each build.
-            Some((columns[function], is_on_both_sides && !replaced.is_arbitrary(paths.names().get(name))))
-        }));
+        for (column, function) in (0..).zip(wanted) {
+            columns[*function] = column;
+        }
+        let by_name: Vec<_> = (0..paths.names().len() as u32)
+            .map(|name| {
+                let (function, is_on_both_sides) = numbers.of_name(name)?;
+                // A name that a minifier generated can mean a different function in each build.
+                Some((columns[function], is_on_both_sides && !replaced.is_arbitrary(paths.names().get(name))))
+            })
+            .collect();
         let collecting = numbers.list_collecting(call_paths);
         let is_in = |ranges: &[Range<usize>], place: NodePlace| place.is_some_and(|it| contains(ranges, it.0 as usize));
 
@@ -86,14 +90,14 @@ impl FunctionTrie {
         let mut totals = vec![0_i64; self.nodes.len()];
         // One bit for each node whose total is still to be passed on. A time slice has values in only a few of the nodes.
         let mut pending = vec![0_u64; self.nodes.len().div_ceil(64)];
-        values.for_each(|(path, value)| {
+        for (path, value) in values {
             let (node, column) = self.owners[path as usize];
             pending[node as usize / 64] |= 1 << (node % 64);
             totals[node as usize] = totals[node as usize].wrapping_add(value);
             if let Some([own, _]) = sums.get_mut(column as usize) {
                 *own = own.wrapping_add(value);
             }
-        });
+        }
         for word in (0..pending.len()).rev() {
             while let Some(bit) = pending[word].checked_ilog2() {
                 let at = word * 64 + bit as usize;
@@ -135,7 +139,9 @@ impl Builder {
         while self.node != node {
             let Node { parent, calls } = &self.trie.nodes[self.node as usize];
             let left = &self.trie.calls[calls.start as usize..calls.end as usize];
-            left.iter().for_each(|column| self.is_running[*column as usize] = false);
+            for column in left {
+                self.is_running[*column as usize] = false;
+            }
             self.node = *parent;
         }
         owner

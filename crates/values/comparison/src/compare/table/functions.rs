@@ -60,7 +60,9 @@ impl FunctionNumbers {
             tell_apart_by_file(&mut variants);
             for same in variants.chunk_by(|left, right| left.stable == right.stable) {
                 let is_shared = same.iter().fold(0, |sides, name| sides | name.sides) == IN_BOTH;
-                same.iter().for_each(|name| by_name[name.id as usize] = Some((names.len() as u32, is_shared)));
+                for name in same {
+                    by_name[name.id as usize] = Some((names.len() as u32, is_shared));
+                }
                 names.push(choose_shown_name(same).to_owned());
             }
         }
@@ -93,13 +95,15 @@ impl FunctionNumbers {
 
 /// Returns for each name on which sides it occurs in a stack with a non-zero cost, as in [`StoredName::sides`].
 fn list_sides(paths: &CallPathInterner, [before, after]: [&[i64]; 2]) -> Vec<u8> {
-    let mut of_paths =
-        Vec::from_iter(before.iter().zip(after).map(|it| u8::from(*it.0 != 0) | u8::from(*it.1 != 0) << 1));
+    let mut of_paths: Vec<_> =
+        before.iter().zip(after).map(|it| u8::from(*it.0 != 0) | u8::from(*it.1 != 0) << 1).collect();
     let mut of_names = vec![0; paths.names().len()];
     for path in paths.list_in_preorder().into_iter().rev() {
         let sides = of_paths[path as usize];
         of_paths[paths.parent_of(path) as usize] |= sides;
-        paths.calls_of(path).iter().for_each(|name| of_names[*name as usize] |= sides);
+        for name in paths.calls_of(path) {
+            of_names[*name as usize] |= sides;
+        }
     }
     of_names
 }
@@ -110,14 +114,14 @@ fn tell_apart_by_file(variants: &mut [StoredName<'_>]) {
     if variants.len() < 2 {
         return;
     }
-    let files = Vec::from_iter(
-        variants.iter().map(|name| FrameName::parse(name.text).file.rsplit(['/', '\\']).next().unwrap_or_default()),
-    );
+    let files: Vec<_> = variants
+        .iter()
+        .map(|name| FrameName::parse(name.text).file.rsplit(['/', '\\']).next().unwrap_or_default())
+        .collect();
     if !files.contains(&"") {
-        variants
-            .iter_mut()
-            .zip(files)
-            .for_each(|(name, file)| name.stable = format!("{} ({file})", name.stable).into());
+        for (name, file) in variants.iter_mut().zip(files) {
+            name.stable = format!("{} ({file})", name.stable).into();
+        }
     }
     variants.sort_unstable();
 }
@@ -125,7 +129,7 @@ fn tell_apart_by_file(variants: &mut [StoredName<'_>]) {
 /// Matches the anonymous functions of the two sides. `sums` has the self value of each path on each side.
 pub(super) fn match_anonymous(paths: &CallPathInterner, sums: [&[i64]; 2]) -> AnonymousFunctions {
     let names = paths.names();
-    let anonymous = Vec::from_iter((0..names.len() as NameId).filter(|id| names.get(*id).contains(POSITION_MARK)));
+    let anonymous: Vec<_> = (0..names.len() as NameId).filter(|id| names.get(*id).contains(POSITION_MARK)).collect();
     if anonymous.is_empty() {
         return AnonymousFunctions::default();
     }

@@ -61,7 +61,9 @@ impl ComparisonTable {
     /// time of the processes in the row.
     pub fn add_row(&mut self, scope: ComparisonRowScope, call_trees: &[SumSet], total_process_uptime_ms: i64) {
         let mut values = Vec::new();
-        call_trees.iter().for_each(|trees| values.append(&mut self.paths.stored.intern_trees(trees)));
+        for trees in call_trees {
+            values.append(&mut self.paths.stored.intern_trees(trees));
+        }
         self.locate_new_paths();
         let sample = self.call_paths.sample;
         let positive_values = values.iter().map(|&(path, value)| (path, value.max(0) as f64));

@@ -54,7 +54,7 @@ impl SideValues {
 }
 
 fn to_shares(values: Vec<f64>) -> Vec<(CallPathId, f64)> {
-    let positive = Vec::from_iter((0..).zip(values).filter(|(_, value)| *value > 0.0));
+    let positive: Vec<_> = (0..).zip(values).filter(|(_, value)| *value > 0.0).collect();
     let whole: f64 = positive.iter().map(|(_, value)| value).sum();
     positive.into_iter().map(|(path, value)| (path, value / whole)).collect()
 }

@@ -99,7 +99,7 @@ fn an_unlisted_driver_behind_a_known_library_is_not_own_code() {
 
 fn wait_for_pool(waits: [f64; 3]) -> SimulatedFleet {
     let stack = |handler: &str| format!("net/http.(*conn).serve;main.{handler};{POOL}");
-    run(&Costs::from_iter(["list", "quote", "reserve"].map(stack).into_iter().zip(waits)))
+    run(&["list", "quote", "reserve"].map(stack).into_iter().zip(waits).collect::<Costs>())
 }
 
 #[test]
@@ -181,7 +181,7 @@ fn a_function_is_not_given_a_higher_cost_than_the_whole_service() {
 fn a_headline_is_one_sentence_with_one_figure() {
     let with_scan =
         |cost: f64| serve_java([(format!("{TOMCAT};com/acme/Orders.recent;org/postgresql/Table.scan"), cost)]);
-    let doubled = Costs::from_iter(with_scan(0.1).into_iter().map(|(stack, cost)| (stack, 2.0 * cost)));
+    let doubled: Costs = with_scan(0.1).into_iter().map(|(stack, cost)| (stack, 2.0 * cost)).collect();
     for (after, start, end) in [
         (with_scan(0.3), "com/acme/Orders.recent costs 1", "; most of that is in org/postgresql/Table.scan."),
         (with_scan(0.02), "org/postgresql/Table.scan costs ", " % less for the same work."),

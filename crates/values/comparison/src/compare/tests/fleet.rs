@@ -96,7 +96,9 @@ impl SimulatedFleet {
         let mut tree = Tree::new();
         for (pod, profiles) in self.costs.iter().enumerate() {
             for (_, costs) in profiles.iter().enumerate().filter(|(at, _)| is_wanted(pod, *at)) {
-                sums.iter_mut().zip(costs).for_each(|(sum, cost)| *sum += cost);
+                for (sum, cost) in sums.iter_mut().zip(costs) {
+                    *sum += cost;
+                }
             }
         }
         let unit = if self.measure == AggregationMethod::Rate { self.seconds * 1e9 } else { 1.0 };

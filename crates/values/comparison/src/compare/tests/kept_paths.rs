@@ -26,9 +26,9 @@ const NAMES: [&str; 10] = [
 fn draw_release(random: &mut StdRng, stack_count: usize) -> [SimulatedFleet; 2] {
     let mut draw_stack = |_| {
         let depth = random.random_range(1..5);
-        Vec::from_iter((0..depth).map(|_| NAMES[random.random_range(0..NAMES.len())].to_owned()))
+        (0..depth).map(|_| NAMES[random.random_range(0..NAMES.len())].to_owned()).collect::<Vec<_>>()
     };
-    let stacks = Vec::from_iter((0..stack_count).map(&mut draw_stack));
+    let stacks: Vec<_> = (0..stack_count).map(&mut draw_stack).collect();
     [1, 2].map(|version| {
         let cost = |_, _, stack| (if (version, stack) == (2, 0) { 0.9 } else { 0.2 }) * (0.03 * normal(random)).exp();
         let fleet = SimulatedFleet::flat(version, &vec![""; stack_count], [2, 12], cost);

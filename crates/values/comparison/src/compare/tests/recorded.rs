@@ -16,7 +16,9 @@ const BOUND: f64 = 0.02;
 
 fn merge(runs: &[&Tree]) -> Tree {
     let mut tree = Tree::new();
-    runs.iter().for_each(|run| tree.merge(run));
+    for run in runs {
+        tree.merge(run);
+    }
     tree
 }
 
@@ -45,7 +47,7 @@ fn observe(side: usize, runs: &[&Tree]) -> ComparisonSideCosts {
 /// Returns the comparisons for the same work and for the same load.
 fn compare_runs(runs: [&[RecordedRun]; 2]) -> [Comparison; 2] {
     let trees = runs.map(to_trees);
-    let [old, new] = trees.each_ref().map(Vec::from_iter);
+    let [old, new] = trees.each_ref().map(|trees| trees.iter().collect::<Vec<_>>());
     compare_trees([&old, &new])
 }
 
@@ -61,7 +63,9 @@ fn compare_trees(runs: [&[&Tree]; 2]) -> [Comparison; 2] {
     let mut table = ComparisonTable::new(&trees[0], &trees[1], subject.typical_value_per_sample());
     let sides = [0, 1].map(|side| observe(side, runs[side]));
     for (side, runs) in runs.into_iter().enumerate() {
-        runs.chunks(1).for_each(|run| table.add_row(ComparisonRowScope::Slice(side), &[merge(run).into()], 1000));
+        for run in runs.chunks(1) {
+            table.add_row(ComparisonRowScope::Slice(side), &[merge(run).into()], 1000);
+        }
     }
     [false, true].map(|same_load| {
         compare_profile_sets(sides.each_ref(), &table, &subject, &ProfileComparisonOptions { same_load, ..OPTIONS })
@@ -78,7 +82,7 @@ fn percent(old: &str, new: &str, is_counted: impl Fn(&[Comparison; 2]) -> bool) 
     let builds = [old, new].map(|build| to_trees(&read_runs(build)));
     let counted = (0..rounds).filter(|seed| {
         let random = &mut StdRng::seed_from_u64(*seed);
-        let [mut before, mut after] = builds.each_ref().map(Vec::from_iter);
+        let [mut before, mut after] = builds.each_ref().map(|trees| trees.iter().collect::<Vec<_>>());
         before.shuffle(random);
         after.shuffle(random);
         is_counted(&compare_trees([&before[..6], if old == new { &before[6..12] } else { &after[..6] }]))

@@ -90,7 +90,9 @@ impl SimulatedRelease {
             let pods: Vec<Vec<f64>> = (0..self.pods[version]).map(draw_pod).collect();
             let mut costs = vec![Vec::new(); pods.len()];
             for at in 0..self.profiles {
-                wander.iter_mut().for_each(|value| *value = 0.72 * *value + 0.021 * normal(random));
+                for value in &mut wander {
+                    *value = 0.72 * *value + 0.021 * normal(random);
+                }
                 // In its first profile, a pod is still warming up.
                 let now: Vec<f64> = wander
                     .iter()

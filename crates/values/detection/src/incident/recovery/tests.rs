@@ -15,7 +15,7 @@ const NORMAL: RecoveryStatus = RecoveryStatus::Over(Ending::NewNormal);
 
 fn draw(pods: &[&str]) -> Grid {
     let to_pod = |(number, minutes): (usize, &&str)| {
-        let costs = Vec::from_iter(minutes.chars().map(|cost| cost.to_digit(10).map(f64::from)));
+        let costs: Vec<_> = minutes.chars().map(|cost| cost.to_digit(10).map(f64::from)).collect();
         let pod = Pod {
             is_profiled: costs.iter().map(Option::is_some).collect(),
             functions: [("spin".to_owned(), costs.clone())].into(),

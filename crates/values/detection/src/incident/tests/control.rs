@@ -28,13 +28,15 @@ fn in_requests(stacks: &[(&str, f64)]) -> Stacks {
 
 fn to_interval_stacks(stacks: Stacks, total: f64) -> PodIntervalStacks {
     let mut read = PodIntervalStacks { total, ..PodIntervalStacks::default() };
-    stacks.iter().for_each(|(stack, cost)| read.tree.add(stack.split(';'), (1e6 * cost) as i64));
+    for (stack, cost) in &stacks {
+        read.tree.add(stack.split(';'), (1e6 * cost) as i64);
+    }
     (read.own, read.libraries) = read.tree.names().map(str::to_owned).partition(|name| name.starts_with("main."));
     read
 }
 
 fn draw_history(category: ProfileCategory, stacks: &dyn Fn(f64) -> Stacks) -> History {
-    let minutes = Vec::from_iter((0..HISTORY).map(|minute| stacks(minute as f64 - HISTORY as f64)));
+    let minutes: Vec<_> = (0..HISTORY).map(|minute| stacks(minute as f64 - HISTORY as f64)).collect();
     let mut today = draw_grid(category, |minute| stacks(minute).iter().map(|(_, cost)| cost).sum());
     today.measure.unit = if category == ProfileCategory::Cpu { "cores" } else { "seconds/s" }.to_owned();
     let functions = &mut today.pods.get_mut(&PodId::default()).unwrap().functions;

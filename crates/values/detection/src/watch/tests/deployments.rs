@@ -63,7 +63,9 @@ fn check(cause: RegressionCause, since_cell: Option<i64>, sized: Range<i64>, sto
         let cores = service.extra.range(sized.clone()).map(|it| it.1).sum::<f64>() / sized.clone().count() as f64;
         // A second search must recognise what the first has found.
         let mut known = search(&service.storage, sized.end, Vec::new()).regressions;
-        known.iter_mut().for_each(|regression| regression.courses.clear());
+        for regression in &mut known {
+            regression.courses.clear();
+        }
         (search(&service.storage, sized.end, known).regressions, cores)
     };
     let wrong = seeds_where(8, |seed| {
@@ -103,7 +105,7 @@ fn a_sidecar_neither_hides_a_regression_nor_gets_the_application_blamed() {
                 );
             }
             let found = search(&service.storage, 100, Vec::new()).regressions;
-            Vec::from_iter(found.into_iter().map(|regression| regression.function))
+            found.into_iter().map(|regression| regression.function).collect::<Vec<_>>()
         };
         assert_eq!(story(false, ["1", "2"]), ["shop.price1"], "{container}");
         assert_eq!(story(true, ["1", "1"]), [""; 0], "{container}");

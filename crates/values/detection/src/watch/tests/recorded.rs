@@ -66,7 +66,9 @@ fn more_requests_of_one_kind_are_a_doubt() {
 #[test]
 fn a_leak_is_found_beside_a_cache_that_levels_off() {
     let mut storage = Storage::default();
-    (0..).zip(read_runs("go-heap")).for_each(|(cell, stacks)| storage.push(&[("pod", "a")], cell, stacks));
+    for (cell, stacks) in (0..).zip(read_runs("go-heap")) {
+        storage.push(&[("pod", "a")], cell, stacks);
+    }
     let [(function, leak)] = &judge_leaks(&storage)[..] else { panic!("there is one leak") };
     // The program keeps 400 entries of 4 KiB between two profiles.
     let per_hour = (400 * 4096 * CELLS_PER_HOUR) as f64;

@@ -172,7 +172,9 @@ fn a_canary_is_compared_with_its_own_environment_at_the_same_time() {
     for (env, version, cells) in [("prod", "1", 0..CELLS), ("test", "0", 0..CELLS), ("test", "2", RELEASE_CELL..CELLS)]
     {
         let stacks = || STEPS.map(|(step, cost)| (step.to_owned(), (cost * 3e10) as i64)).into();
-        cells.for_each(|cell| storage.push(&[("env", env), ("version", version)], cell, stacks()));
+        for cell in cells {
+            storage.push(&[("env", env), ("version", version)], cell, stacks());
+        }
     }
     let (_, sides) = rollout(&storage, CELLS).compared.unwrap();
     assert_eq!(sides[0].selector.to_string(), r#"{env="test",version="0"}"#);
@@ -217,7 +219,7 @@ const SLOWER_HANDLER: Edit = |stack, _, _| scale(stack, stack == TARGET, 2.5);
 fn an_anonymous_function_is_named_alone_also_if_its_line_has_moved() {
     for (shift, expected) in [(0, "./app.js:(anonymous:L#44:C#8):44"), (3, "./app.js:(anonymous:L#47:C#8):47")] {
         let found = search(&simulate_express(1, shift, SLOWER_HANDLER), CELLS, Vec::new()).regressions;
-        assert_eq!(Vec::from_iter(found.iter().map(|it| it.function.as_str())), [expected]);
+        assert_eq!(found.iter().map(|it| it.function.as_str()).collect::<Vec<_>>(), [expected]);
         assert!(found[0].is_still_present(), "{found:?}");
     }
 }

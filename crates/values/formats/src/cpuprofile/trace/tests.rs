@@ -46,7 +46,7 @@ fn each_worker_is_a_series() {
 #[test]
 fn all_workers_have_the_duration_of_the_whole_trace() {
     let series = decode_any_format(format!("[{}]", events())).unwrap().series;
-    let durations = Vec::from_iter(series.iter().map(|one| crate::tests::frames(one)[0].duration_ns));
+    let durations: Vec<_> = series.iter().map(|one| crate::tests::frames(one)[0].duration_ns).collect();
     assert!(durations.len() == 2 && durations[0] == durations[1], "{durations:?}");
 }
 

@@ -86,5 +86,5 @@ fn the_type_of_a_frame_is_kept_in_its_binary() {
     let decoded = batch(&raw(tables.encode_to_vec(), vec![cpu(vec![sample(1)]).encode_to_vec()]), true, NOW).unwrap();
     let profile = pprof::Profile::decode(decoded.series[0].profiles[0].content.clone().into_pprof()).unwrap();
     let binaries = profile.mapping.iter().map(|mapping| profile.string_table[mapping.filename as usize].as_str());
-    assert_eq!(Vec::from_iter(binaries), ["[kernel]/a.out", "[v8js]"]);
+    assert_eq!(binaries.into_iter().collect::<Vec<_>>(), ["[kernel]/a.out", "[v8js]"]);
 }

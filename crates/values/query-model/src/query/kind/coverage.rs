@@ -55,7 +55,9 @@ impl QueryKind for Coverage {
         tenant.fill_groups(&self.group_by, totals.map(|totals| &mut totals.group));
         // Two tenants can have processes with the same labels.
         if tenant.has_neighbours {
-            result.processes.iter_mut().for_each(|process| process.labels = tenant.add_to(&process.labels));
+            for process in &mut result.processes {
+                process.labels = tenant.add_to(&process.labels);
+            }
             result.processes.sort_by(|left, right| left.labels.cmp(&right.labels));
         }
     }

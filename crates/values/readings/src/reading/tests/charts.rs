@@ -7,7 +7,9 @@ use crate::totals::{FilteredProfileAggregates, SampleFilterOutcome};
 /// A process at half a core, whose profiles each begin a little later than their interval says.
 fn drifting(interval: i64, seconds: i64) -> Vec<Push> {
     let mut pushes = agent("a", 0.5, interval, interval as usize, 0..seconds);
-    pushes.iter_mut().for_each(|push| push.time_ms = push.time_ms * 1007 / 1000 + 300);
+    for push in &mut pushes {
+        push.time_ms = push.time_ms * 1007 / 1000 + 300;
+    }
     pushes.retain(|push| push.time_ms < seconds * 1000);
     pushes
 }
@@ -26,14 +28,18 @@ fn steps_are_flat_where_the_load_is() {
     for interval in [15, 60, 120] {
         let series = read(CPU, &drifting(interval, 3600), 3600, &[], Some(15_000)).total_value_series();
         assert!(series.iter().flatten().count() >= 239, "{interval} s: {series:?}");
-        series.into_iter().flatten().for_each(|value| assert_near(value, 0.5, 0.01));
+        for value in series.into_iter().flatten() {
+            assert_near(value, 0.5, 0.01);
+        }
     }
 }
 
 #[test]
 fn steps_of_the_past_are_the_same_after_a_refresh() {
     let mut pushes = drifting(15, 3600);
-    pushes.iter_mut().zip(1..).for_each(|(push, at)| push.values[0].1 += at % 7 * 100_000_000);
+    for (push, at) in pushes.iter_mut().zip(1..) {
+        push.values[0].1 += at % 7 * 100_000_000;
+    }
     let series_at = |now: i64| {
         let known: Vec<Push> = pushes.iter().filter(|push| push.time_ms <= now * 1000).cloned().collect();
         read(CPU, &known, now, &[], Some(15_000)).total_value_series()
@@ -130,7 +136,9 @@ fn few_profiles_have_their_rate_wherever_the_range_cuts_them() {
     for (from, until) in [(1, 16), (2, 18), (0, 14), (3, 40)] {
         let mut inside = pushes.clone();
         inside.retain(|push| (from * 1000..=until * 1000).contains(&push.time_ms));
-        inside.iter_mut().for_each(|push| push.time_ms -= from * 1000);
+        for push in &mut inside {
+            push.time_ms -= from * 1000;
+        }
         assert_near(cores(&inside, until - from), 1.0, 1e-9);
     }
     // A pause adds no profiled time, and a slightly late profile is not mistaken for a pause.
@@ -154,10 +162,9 @@ fn each_value_holds_until_the_next_one() {
     let pushes = [agent("a", 0.5, 60, 60, 0..1), agent("a", 1.0, 60, 60, 60..61)].concat();
     let series = read(CPU, &pushes, 119, &[], Some(15_000)).total_value_series();
     assert_eq!(series.len(), 8);
-    series
-        .into_iter()
-        .zip([[0.5; 4], [1.0; 4]].concat())
-        .for_each(|(value, cores)| assert_near(value.unwrap(), cores, 1e-9));
+    for (value, cores) in series.into_iter().zip([[0.5; 4], [1.0; 4]].concat()) {
+        assert_near(value.unwrap(), cores, 1e-9);
+    }
 }
 
 #[test]

@@ -8,8 +8,8 @@ use super::*;
 /// long too.
 fn sampled(pod: &str, cores: f64, duration: i64, seconds: impl Iterator<Item = i64>) -> ProcessCoverage {
     let summary = |second: i64| PushSummary::from_single_profile(START_MS + second * 1000, duration * 1_000_000_000);
-    let summaries = Vec::from_iter(seconds.map(summary));
-    let sums = Vec::from_iter((0..summaries.len() as u32).map(|at| (at, (cores * 15e9) as i64)));
+    let summaries: Vec<_> = seconds.map(summary).collect();
+    let sums: Vec<_> = (0..summaries.len() as u32).map(|at| (at, (cores * 15e9) as i64)).collect();
     let groups = vec![GroupTotals { group: vec![Some(pod.to_owned())], sums }];
     ProcessCoverage { labels: process(pod), sender: SenderKind::Machine, summaries, groups, members: Vec::new() }
 }
@@ -68,7 +68,7 @@ fn a_short_range_has_the_true_rate_whenever_the_machines_report() {
     for machines in [1, 2, 15] {
         for seconds in [20, 60, 100] {
             let of_machine = |at: i64| sampled(&at.to_string(), 1.0, 15, ((at * 7 + 3) % 15..=seconds).step_by(15));
-            let all = Vec::from_iter((0..machines).map(of_machine));
+            let all: Vec<_> = (0..machines).map(of_machine).collect();
             assert_near(read_machines(&all, seconds, ALWAYS).total().value, machines as f64);
         }
     }
@@ -85,7 +85,7 @@ fn the_profiles_of_an_hour_make_one_sum_without_a_weight() {
     let mut worker = sampled("worker", 1.0, 15, [0, 900, 1800].into_iter());
     worker.groups[0].group.clear();
     let plan = HourlyProfileSumPlan::new(Coverage { processes: vec![worker], ..Coverage::new(3_600_000) }, &[]);
-    assert_eq!(Vec::from_iter(plan.sums.iter().map(|sum| (sum.percent, sum.summary.pushes))), [(100, 3)]);
+    assert_eq!(plan.sums.iter().map(|sum| (sum.percent, sum.summary.pushes)).collect::<Vec<_>>(), [(100, 3)]);
 }
 
 #[test]
@@ -93,7 +93,9 @@ fn pools_count_a_process_once_and_also_between_their_sources() {
     let pool = |name: &str, process: u64, seconds: &[i64]| {
         let mut pool = sampled(name, 1.0, 15, seconds.iter().copied());
         let mut summary = pool.summaries[0];
-        pool.summaries[1..].iter().for_each(|next| summary.absorb(next));
+        for next in &pool.summaries[1..] {
+            summary.absorb(next);
+        }
         pool.members.push(PoolMember { process, summary });
         pool
     };
