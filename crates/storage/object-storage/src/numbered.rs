@@ -253,7 +253,7 @@ impl<T: Serialize + DeserializeOwned> VersionedTenantDocument<T> {
             Err(StorageError::NotFound { .. }) => return Ok(None),
             Err(error) => return Err(StatusError::from_error_with_code(&error)),
         };
-        let damaged = |why: String| StatusError::damaged_object(&key, why);
+        let damaged = |why: String| StatusError::damaged_object(key, why);
         let state: StoredState<T> = serde_json::from_slice(&bytes).map_err(|error| damaged(error.to_string()))?;
         if state.format != FORMAT {
             return Err(damaged(format!(

@@ -134,7 +134,7 @@ mod tests {
             assert!(prompt.trusted.contains(&late.presented), "at {ms} ms");
         }
         let last = seen_at(120_000 + REPLACES_AFTER_MS);
-        assert_eq!(last.trusted, [last.presented.clone()]);
+        assert_eq!(last.trusted, std::slice::from_ref(&last.presented));
         assert_ne!(last.presented, seen_at(0).presented);
         let (first, third) = (&versions[0].1, &versions[2].1);
         assert_eq!((third.cluster_id, third.admits_previous_release), (first.cluster_id, false));
