@@ -78,7 +78,7 @@ pub(crate) async fn review(
     // Get the name of the open write-ahead log only after locking `commit_lock`. Otherwise a push could meanwhile add a catalog entry (mark) for a
     // newer log, and the code below would remove that entry as obsolete.
     let open_log = open_log()?;
-    for log in &open_log {
+    if let Some(log) = &open_log {
         note_move(shared, head, &state, log, false);
     }
     let needed = needed_logs(shared, head, &state, open_log);

@@ -59,7 +59,7 @@ mod tests {
             ("--auth.tokens-file=tokens", ["", ""]),
         ] {
             let words = flags.split_whitespace().chain(["--server.admin-listen-port=4041"]);
-            let words: Vec<_> = words.map(str::to_owned).into_iter().collect();
+            let words: Vec<_> = words.map(str::to_owned).collect();
             let mut values = ConfiguredValues::new(ServerSettings::keys());
             values.add_flags(CommandLineFlags::parse(&words, &ServerSettings::keys()).unwrap()).unwrap();
             let mut settings = ServerSettings::load(&mut values).unwrap();

@@ -220,7 +220,7 @@ impl AdminService {
                 record.title.clear();
                 record.limits.clear();
             }
-            for title in &patch.title {
+            if let Some(title) = &patch.title {
                 record.title.clone_from(title);
             }
             record.limits.retain(|name, _| !limits.contains_key(name.as_str()));

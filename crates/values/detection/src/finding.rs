@@ -399,7 +399,7 @@ impl Release {
     /// Sets the tenant of this release, and that of its finding.
     pub fn set_tenant(&mut self, tenant: &str) {
         tenant.clone_into(&mut self.tenant);
-        for finding in &mut self.finding {
+        if let Some(finding) = &mut self.finding {
             tenant.clone_into(&mut finding.tenant);
         }
     }

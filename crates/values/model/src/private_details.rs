@@ -35,7 +35,7 @@ pub fn text_for_client(text: impl Display) -> String {
 /// Returns an error and its causes as one line, without their [`private`] parts.
 pub fn error_for_client(error: &dyn Error) -> String {
     let causes = std::iter::successors(Some(error), |&error| error.source());
-    describe(&causes.map(|cause| cause as &dyn Display).into_iter().collect::<Vec<_>>(), LOG_DETAILS.get().copied())
+    describe(&causes.map(|cause| cause as &dyn Display).collect::<Vec<_>>(), LOG_DETAILS.get().copied())
 }
 
 fn describe(chain: &[&dyn Display], log_details: Option<fn(&str) -> String>) -> String {

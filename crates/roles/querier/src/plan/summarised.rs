@@ -94,7 +94,7 @@ impl Plan {
         let wants_values = matches!(query.kind, Kind::LabelValues(_));
         let result = run_blocking(move || list(&services, &names, wants_values)).await??;
         self.catalog_answer = Some(PartialAnswer { result, stats: QueryStats::default() });
-        for gateways in &mut self.gateways {
+        if let Some(gateways) = &mut self.gateways {
             gateways.blocks.retain(|block| !answered.contains(block));
         }
         self.ingesters.offered_blocks.retain(|block| !answered.contains(&block.id));

@@ -56,7 +56,7 @@ pub(super) async fn open(
             let asked = Arc::downgrade(&members);
             let told = Arc::downgrade(&members);
             let announce = move |format| {
-                for members in &told.upgrade() {
+                if let Some(members) = &told.upgrade() {
                     members.announce_catalog_format_version(format);
                 }
             };

@@ -260,7 +260,7 @@ impl CallPaths {
     ) -> CostColumn {
         let mut costs = vec![0.0; self.count_nodes()];
         for (at, value) in values {
-            for (node, _) in &places[at as usize] {
+            if let Some((node, _)) = &places[at as usize] {
                 costs[*node as usize] += value;
             }
         }

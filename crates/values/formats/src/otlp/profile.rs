@@ -74,7 +74,7 @@ pub(super) struct Events {
 impl Events {
     pub(super) fn new(values: &[i64], timestamps: &[u64]) -> Self {
         let mut events = Self::default();
-        for value in &values {
+        for value in values {
             events.add_value(*value);
         }
         for timestamp in timestamps {

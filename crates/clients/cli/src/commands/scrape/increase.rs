@@ -24,7 +24,7 @@ impl History {
     /// Sets the remembered counters to 0, so that nothing is subtracted from the next profile. This is for endpoints that already return
     /// only the increase since the previous request.
     pub(super) fn reset_counters(&mut self) {
-        for (counters, _) in &mut self.0 {
+        if let Some((counters, _)) = &mut self.0 {
             counters.clear();
         }
     }
