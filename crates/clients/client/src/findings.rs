@@ -51,7 +51,7 @@ pub fn web_ui_url_parameters(finding: &Finding) -> [UrlParameter<'_>; 3] {
 /// tenants.
 pub fn web_ui_tenant_parameters<'a>(asked: Option<&'a str>, owner: &'a str) -> Vec<UrlParameter<'a>> {
     match owner {
-        "" => Vec::from_iter(asked.map(|asked| ("tenant", asked))),
+        "" => asked.map(|asked| ("tenant", asked)).into_iter().collect::<Vec<_>>(),
         owner => vec![("tenant", owner), ("among", asked.unwrap_or("~*"))],
     }
 }
@@ -135,7 +135,7 @@ impl Client {
         if !has_json_content_type(&response) && lacks_route(response.status().as_u16(), content_type(&response)) {
             let server = mask_url_credentials(self.base_url());
             let message = format!(
-                "{server} does not serve findings (automatically detected performance problems). Check that the URL points to the public port of a querier, or upgrade the server"
+                "{server} does not serve findings (automatically detected performance problems). Check that the URL points to the public port of a querier"
             );
             return Err(CallError::Refused { code: "unimplemented".to_owned(), message });
         }

@@ -4,7 +4,7 @@ use flamelake_client::overview::filters_by_trace_or_span;
 use flamelake_config::find_most_similar;
 use flamelake_model::label_name;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_model::stack_filter::StackFilter;
+use flamelake_query_model::stack_filter::StackFilter;
 use flamelake_readings::kind::{
     AmbiguousProfileType, allocation_fallback_warning, group_equivalent_profile_types, is_well_known_kind,
     resolve_profile_types,
@@ -153,7 +153,8 @@ pub(crate) async fn explain_empty(profiles: &Profiles, context: &Context) -> Too
         format!("services with profiles in this range: {}", names.join(", "))
     };
     let cut = context.client.shortened_range_warning().map_or_else(String::new, |cut| format!(" ({cut})"));
-    let wanted = Vec::from_iter(service_of(profiles.selector.trim_start_matches('{').trim_end_matches('}')));
+    let wanted: Vec<_> =
+        service_of(profiles.selector.trim_start_matches('{').trim_end_matches('}')).into_iter().collect();
     let refused = context.client.fetch_refused_pushes().await.describe_unstored_profiles(&wanted, quote);
     let refused = refused.map_or_else(String::new, |text| format!("\n{text}"));
     let selector = escape(&profiles.selector);

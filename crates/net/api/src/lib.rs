@@ -1,6 +1,6 @@
 //! The wire formats, and the interfaces between roles:
 //!
-//! - the code generated from `proto/`, and its conversions to and from `model`
+//! - the code generated from `proto/`, and its conversions to and from `model` and `query-model`
 //! - the JSON document of flame graphs
 //! - the check whether the Go compiler accepts a profile
 //! - the traits through which roles call each other
@@ -18,8 +18,7 @@ mod flame_graph_responses;
 mod profile_json;
 
 pub use convert::{
-    QueryAnswerChunkAssembler, TableEncoding, encode_answer_as_chunks, labels_from_pairs, labels_to_protobuf_pairs,
-    parse_tenant_id,
+    QueryAnswerChunkAssembler, encode_answer_as_chunks, labels_from_pairs, labels_to_protobuf_pairs, parse_tenant_id,
 };
 pub use flame_graph_responses::{FastEncodingDiffResponse, FastEncodingStacktracesResponse};
 pub use generated::{

@@ -1,20 +1,22 @@
 //! Tells the check for incidents what has arrived, so that it reads late profiles, and blames no service for those that were not stored.
 
-use flamelake_api::roles::inquiry::{ClusterBroadcastTopic, ClusterBroadcaster};
+use flamelake_api::roles::broadcast::{ClusterBroadcastTopic, ClusterBroadcaster};
 use flamelake_model::TenantId;
 use flamelake_wire::pushes::{Arrivals, PushOutcome};
 
 use crate::Distributor;
 use crate::error::DiscardReason::{InflightBytes, RateLimited, StoredBytesLimit, TenantRefused};
 use crate::refusals::find_outcome;
-use crate::reports::Inquiry;
+use crate::reports::ReportKind;
 
-/// Asks all distributors. One that does not answer, or runs an older release, adds nothing.
+/// Asks all distributors. One that does not answer adds nothing.
 pub async fn read_arrivals(members: &(dyn ClusterBroadcaster + 'static), tenant: &TenantId) -> Arrivals {
-    let request = (Inquiry::Arrivals, [tenant.as_str()]);
+    let request = (ReportKind::Arrivals, [tenant.as_str()]);
     let answers = members.broadcast::<Vec<Arrivals>>(ClusterBroadcastTopic::Pushes, &request).await;
     let mut all = Arrivals::default();
-    answers.into_iter().filter_map(|answer| answer.result.ok()).flatten().for_each(|own| all.merge(own));
+    for own in answers.into_iter().filter_map(|answer| answer.result.ok()).flatten() {
+        all.merge(own);
+    }
     all
 }
 

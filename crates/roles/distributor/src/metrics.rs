@@ -4,8 +4,8 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use flamelake_model::TenantId;
-use flamelake_model::usage_group::{FALLBACK_USAGE_GROUP_NAME, UsageGroup};
 use flamelake_telemetry::OTHER_TENANTS_LABEL_VALUE;
+use flamelake_tenant_rules::usage_group::{FALLBACK_USAGE_GROUP_NAME, UsageGroup};
 use parking_lot::{Mutex, RwLock};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
@@ -160,7 +160,9 @@ impl Metrics {
         if ended.is_empty() {
             return;
         }
-        ended.iter().for_each(|tenant| self.usage_groups.lock().forget(tenant));
+        for tenant in &ended {
+            self.usage_groups.lock().forget(tenant);
+        }
         for counters in self.counters.by_tenant() {
             for series in counters.collect().iter().flat_map(|family| family.get_metric()) {
                 let labels: HashMap<&str, &str> =

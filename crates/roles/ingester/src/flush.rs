@@ -10,7 +10,7 @@ use flamelake_block::meta::{BlockMeta, WriteAheadLogRange};
 use flamelake_block::writer::{FinishedBlock, block_folder};
 use flamelake_catalog::{CatalogCommitOutcome, CatalogError, CatalogState, Commit};
 use flamelake_model::{ErrorCode, HasErrorCode as _, TenantId};
-use flamelake_object_storage::RoomPurpose;
+use flamelake_object_storage::SpacePurpose;
 use futures::future::try_join_all;
 use tracing::field::Empty;
 use tracing::{Instrument as _, Span, debug, info, warn};
@@ -52,7 +52,9 @@ pub(crate) async fn flush_tenant(shared: &Arc<IngesterState>, tenant: &Arc<Tenan
         }
         Err(error) => {
             // The rows are still only in memory and in the log, so their tracing spans stay open until the next attempt.
-            traces.into_iter().for_each(|trace| tenant.traces.track(|| trace));
+            for trace in traces {
+                tenant.traces.track(|| trace);
+            }
             shared.metrics.flush_failures_total.inc();
             tenant.retry.lock().record_failure(shared.clock.monotonic());
             Err(error)
@@ -164,7 +166,7 @@ async fn encode(
 /// Uploads the blocks. `block.json` is written last, because it marks a block as complete.
 async fn upload_all(shared: &IngesterState, tenant: &TenantId, blocks: &[FinishedBlock]) -> Result<(), IngesterError> {
     let failed = |source| IngesterError::Upload { tenant: tenant.clone(), source };
-    let check_free_space = |bytes| shared.bucket.check_free_space_for_block(bytes, RoomPurpose::Addition);
+    let check_free_space = |bytes| shared.bucket.check_free_space_for_block(bytes, SpacePurpose::Addition);
     check_free_space(blocks.iter().map(|block| block.meta.bytes).sum()).map_err(failed)?;
     for (at, block) in blocks.iter().enumerate() {
         let folder = block_folder(tenant, block.meta.ulid);

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::{
-    Allowance, IngesterMembershipSnapshot, QueryIngesterLocator, StoreGatewayApi, StoreGatewayQuery,
+    ExecutionLimits, IngesterMembershipSnapshot, QueryIngesterLocator, StoreGatewayApi, StoreGatewayQuery,
 };
 use flamelake_catalog::{CatalogState, WriteAheadLogRange};
-use flamelake_model::merge::ResultSizeLimits;
-use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
+use flamelake_query_model::merge::ResultSizeLimits;
+use flamelake_query_model::query::{PartialAnswer, Query};
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use futures::FutureExt as _;
@@ -89,15 +89,15 @@ impl FanOut {
         request: &RequestState,
         query: &Query,
         corrections: &CorrectionsByTenant,
-        allowance: &Allowance,
+        execution_limits: &ExecutionLimits,
     ) -> Result<PartialAnswer, StatusError> {
-        let Allowance { tenants, memory } = allowance;
+        let ExecutionLimits { tenants, memory } = execution_limits;
         let mut parts = Vec::new();
         for batch in tenants.chunks(TENANTS_CONCURRENT_MAX) {
             let queries = batch.iter().filter_map(|tenant| TenantQuery::new(tenant, query, request.shows_tenant));
-            let queries = Vec::from_iter(queries.map(|own| own.correct_own_code(corrections)));
+            let queries: Vec<_> = queries.map(|own| own.correct_own_code(corrections)).collect();
             // The futures of a tenant's query are boxed, because copying them takes a quarter of the time for a small tenant.
-            let calls = Vec::from_iter(queries.iter().map(|own| Box::pin(self.query_labelled(request, own, memory))));
+            let calls: Vec<_> = queries.iter().map(|own| Box::pin(self.query_labelled(request, own, memory))).collect();
             // Adding a part takes time for the whole result so far, so each batch is merged first.
             parts.push(merge(query, gather(calls, memory).await?, memory).await?);
         }
@@ -261,7 +261,7 @@ impl FanOut {
     ) -> Result<PartialAnswer, StatusError> {
         let mut plan = plan.await?;
         let requests = [plan.gateways.take(), plan.narrowed.take()].into_iter().flatten();
-        let older = try_join_all(Vec::from_iter(requests.map(|request| self.query_gateways(request))));
+        let older = try_join_all(requests.map(|request| self.query_gateways(request)).collect::<Vec<_>>());
         let (recent, older) = futures::try_join!(self.query_recent_rows(view, ingesters, &plan), older)?;
         let parts = recent.into_iter().chain(older).map(|(part, _)| part).chain(plan.catalog_answer).collect();
         merge(&plan.ingesters.query, parts, &plan.ingesters.memory).await

@@ -1,12 +1,11 @@
-//! Merges partial answers, and moves CPU-bound work off the async threads.
+//! Merges partial answers.
 
 use flamelake_model::StatusError;
-use flamelake_model::merge::QueryResultMerger;
-use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_pprof::PprofMerger;
+use flamelake_query_model::merge::QueryResultMerger;
+use flamelake_query_model::query::{PartialAnswer, Query};
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
-
-use crate::error::QuerierError;
 
 /// Merges partial answers into one answer over all their rows.
 pub(crate) async fn merge(
@@ -23,7 +22,9 @@ pub(crate) async fn merge(
     let charge = memory.reserve(held + merger.estimate_merge_memory_bytes(&parts)).await;
     let merge = move || {
         let _charge = charge;
-        parts.into_iter().try_for_each(|part| merger.add(part))?;
+        for part in parts {
+            merger.add(part)?;
+        }
         merger.finish()
     };
     if is_quick { merge() } else { run_blocking(merge).await? }
@@ -35,7 +36,7 @@ pub(crate) async fn gather<F: Future<Output = Result<PartialAnswer, StatusError>
     memory: &QueryMemoryAccount,
 ) -> Result<Vec<PartialAnswer>, StatusError> {
     let charged =
-        futures::future::try_join_all(Vec::from_iter(calls.into_iter().map(|call| await_and_charge(call, memory))))
+        futures::future::try_join_all(calls.into_iter().map(|call| await_and_charge(call, memory)).collect::<Vec<_>>())
             .await?;
     Ok(charged.into_iter().map(|(part, _)| part).collect())
 }
@@ -48,13 +49,4 @@ pub(crate) async fn await_and_charge(
     let part = call.await?;
     let charge = memory.reserve(part.result.memory_bytes()).await;
     Ok((part, charge))
-}
-
-/// Runs work that may take longer than a millisecond on a blocking thread, so that it does not delay other connections.
-pub(crate) async fn run_blocking<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, StatusError> {
-    flamelake_runtime::spawn_blocking(work)
-        .await
-        .map_err(|error| StatusError::from_error_with_code(&QuerierError::Worker(error)))
 }

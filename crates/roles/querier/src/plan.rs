@@ -13,10 +13,10 @@ use async_trait::async_trait;
 use flamelake_api::roles::{IngesterQuery, StoreGatewayQuery, WalFlushWatermark};
 use flamelake_catalog::{BlockMeta, CatalogState, CatalogStore, PartitionList, ServiceNamesInSelector, Ulid};
 use flamelake_model::hourly::HourlySumsBlock as _;
-use flamelake_model::query::{Kind, PartialAnswer, PartialResult, Query, QueryStats, Reads, Selection, TimeSpan};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_model::{StatusError, TenantId, TimestampNs, label_name};
+use flamelake_model::{StatusError, TenantId, TimeRange, TimestampNs, label_name};
+use flamelake_query_model::query::{Kind, PartialAnswer, PartialResult, Query, QueryStats, Reads, Selection};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 
 use crate::marked::MarkedIngesters;
@@ -121,18 +121,20 @@ impl Plan {
                 None => block.partitions.iter().any(|part| !part.profile_types.is_empty()),
             });
             let spans = with_data.map(|(_, block)| {
-                Some(TimeSpan { min: TimestampNs(block.min_time_ns), max: TimestampNs(block.max_time_ns) })
+                Some(TimeRange::covering(TimestampNs(block.min_time_ns), TimestampNs(block.max_time_ns)))
             });
-            let result = PartialResult::TimeSpan(spans.fold(None, TimeSpan::covering_both));
+            let result = PartialResult::TimeSpan(spans.fold(None, TimeRange::covering_both));
             catalog_answer = Some(PartialAnswer { result, stats: QueryStats::default() });
         } else {
             for (ulid, block) in may_match {
                 // When old profiles are summed per hour, some labels are dropped. The matcher `pod!="a"` would match a sum without the
                 // label `pod`, although the sum may include profiles of pod `a`.
                 let selector = &query.selection.selector;
-                let lost = Vec::from_iter(
-                    selector.matchers().iter().filter(|matcher| block.may_have_dropped_matcher_label(matcher)),
-                );
+                let lost: Vec<_> = selector
+                    .matchers()
+                    .iter()
+                    .filter(|matcher| block.may_have_dropped_matcher_label(matcher))
+                    .collect();
                 if let Some(offered) = offer::to_offered_block(block, query) {
                     offered_blocks.push(offered);
                 } else if lost.is_empty() {
@@ -188,7 +190,9 @@ impl Plan {
     /// Makes this the plan of a background request. Its catalog may lack the newest marks, so it goes to all ingesters.
     pub(crate) fn into_background(mut self) -> Self {
         self.ingesters.is_background = true;
-        self.gateways.iter_mut().chain(&mut self.narrowed).for_each(|request| request.is_background = true);
+        for request in self.gateways.iter_mut().chain(&mut self.narrowed) {
+            request.is_background = true;
+        }
         Self { marked: MarkedIngesters::Unknown, ..self }
     }
 
@@ -323,9 +327,8 @@ impl<'a> BlockFilter<'a> {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::query::kind;
-    use flamelake_model::query::{ExemplarKind, SampleFilter};
-    use flamelake_model::{ErrorCode, TimeRange, TimestampMs};
+    use flamelake_model::{ErrorCode, TimestampMs};
+    use flamelake_query_model::query::{ExemplarKind, SampleFilter, kind};
 
     use super::*;
 

@@ -4,9 +4,9 @@
 
 use std::sync::Arc;
 
-use flamelake_model::top_k::{CallTrie, CallTrieHash, KnownTries, SumSet};
+use flamelake_call_tree::top_k::{CallTrie, CallTrieHash, KnownTries, SumSet};
 use flamelake_model::{TenantId, TenantLives};
-use flamelake_runtime::cache::{Cache, CacheValue, Evicts};
+use flamelake_runtime::cache::{Cache, CacheValue, EvictionScope};
 use parking_lot::Mutex;
 
 /// The tenants of the query that received a trie, and the trie's hash.
@@ -45,11 +45,11 @@ impl TrieCache {
         let mut cache = self.0.lock();
         let began = cache.moment();
         // Those that are cached already are used first, so that the new ones do not evict them.
-        let new = Vec::from_iter(received.filter(|trie| cache.get(&(Arc::clone(&tenants), trie.id())).is_none()));
+        let new: Vec<_> = received.filter(|trie| cache.get(&(Arc::clone(&tenants), trie.id())).is_none()).collect();
         for trie in new {
             let Some(bytes) = trie.bytes_charged_if_cacheable() else { continue };
             let received = Arc::new(ReceivedTrie { trie: Arc::clone(trie), bytes });
-            cache.insert(&(Arc::clone(&tenants), trie.id()), received, Evicts::UnusedSince(began), 0);
+            cache.insert(&(Arc::clone(&tenants), trie.id()), received, EvictionScope::UnusedSince(began), 0);
         }
         cache.take_evicted();
     }
@@ -87,8 +87,8 @@ impl Drop for RemovalWatch<'_> {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::top_k::TrieSum;
-    use flamelake_model::tree::Tree;
+    use flamelake_call_tree::top_k::TrieSum;
+    use flamelake_call_tree::tree::Tree;
 
     use super::*;
 
@@ -107,7 +107,9 @@ mod tests {
         let [shop, bank] = ["shop", "bank"].map(|name| [TenantId::parse(name).unwrap()]);
         let trie = |name| Arc::clone(answer(name, true).call_tries().next().unwrap());
         let kept = TrieCache::new(2 * trie("a").bytes_charged_if_cacheable().unwrap());
-        ["a", "b", "a", "c"].into_iter().for_each(|name| kept.insert_from(&shop, &answer(name, true)));
+        for name in ["a", "b", "a", "c"] {
+            kept.insert_from(&shop, &answer(name, true));
+        }
         kept.insert_from(&shop, &answer("d", false));
         assert_eq!(kept.known_tries(&shop), KnownTries::from_tries([trie("a"), trie("c")]));
         assert_eq!(kept.known_tries(&bank), KnownTries::default());

@@ -11,14 +11,14 @@ use std::any::Any;
 use std::sync::{Arc, Weak};
 
 use flamelake_block::meta::{BlockMeta, Ulid};
+use flamelake_call_tree::top_k::CallTrie;
 use flamelake_debuginfo::PerQuerySymbolTableLookup;
-use flamelake_model::query::{CachedBlocks, Kind, PartialAnswer, PartialResult, Query, Reads, SumDetail, kind};
-use flamelake_model::top_k::CallTrie;
 use flamelake_model::{MINUTE_MS, StatusError, TimeRange, TimestampMs, TimestampNs, label_name};
 use flamelake_query_engine::{
     BlocksKey, BuiltServiceSum, CacheKey, CacheableQueryResult, Keyed, QueryCacheHandle, ServiceSum, ServiceSumBuilder,
     query_needs_symbols,
 };
+use flamelake_query_model::query::{CachedBlocks, Kind, PartialAnswer, PartialResult, Query, Reads, SumDetail, kind};
 use foldhash::HashMap;
 use parking_lot::Mutex;
 
@@ -85,7 +85,7 @@ struct CachedAnswer(PartialAnswer);
 
 impl CachedAnswer {
     fn new(mut answer: PartialAnswer) -> Self {
-        // Copy the call trees, so that the cached answer does not keep a reference to the query's `Demand`. That request can
+        // Copy the call trees, so that the cached answer does not keep a reference to the query's `TopKDemand`. That request can
         // refer to all call paths in the querier's cache, which could then not be freed.
         if let PartialResult::Sums(trees) = &mut answer.result {
             let own = std::mem::take(&mut **trees);
@@ -151,7 +151,7 @@ impl Subquery {
         let is_lasting = outlines[0].is_lasting;
         let cached = CachedBlocks { range, count: outlines.len(), are_lasting: is_lasting };
         let Some(kept_query) = query.to_cache_key(cached) else { return Ok(None) };
-        let blocks = Vec::from_iter(outlines.iter().map(|outline| outline.ulid));
+        let blocks: Vec<_> = outlines.iter().map(|outline| outline.ulid).collect();
         let names_version = names.symbols_cache_key(&list_build_ids(outlines, query)).await?;
         let sources = CacheKey::from_inputs(&(&blocks, names_version));
         let timestamp = if let Reads::SumsOverTime(series) = query.reads() {
@@ -190,7 +190,7 @@ fn list_build_ids(outlines: &[Arc<BlockOutline>], query: &Query) -> Vec<Arc<str>
     let native = outlines.iter().flat_map(|outline| &outline.native);
     let selected =
         native.filter(|service| selector.may_match_series_with_label(label_name::SERVICE_NAME, &service.name));
-    let mut ids = Vec::from_iter(selected.flat_map(|service| &service.build_ids));
+    let mut ids: Vec<_> = selected.flat_map(|service| &service.build_ids).collect();
     ids.sort_unstable();
     ids.dedup();
     ids.into_iter().cloned().collect()
@@ -284,8 +284,12 @@ impl AnswerCache {
         };
         // The cached point has the timestamp of the query that computed it, so replace it with this query's timestamp.
         if let (PartialResult::FunctionSeries(series), Some(timestamp)) = (&mut result, subquery.timestamp) {
-            series.functions.iter_mut().flat_map(|line| &mut line.points).for_each(|point| point.timestamp = timestamp);
-            series.totals.iter_mut().flat_map(|line| &mut line.points).for_each(|point| point.timestamp = timestamp);
+            for point in series.functions.iter_mut().flat_map(|line| &mut line.points) {
+                point.timestamp = timestamp;
+            }
+            for point in series.totals.iter_mut().flat_map(|line| &mut line.points) {
+                point.timestamp = timestamp;
+            }
         }
         Some(PartialAnswer { result, stats: kept.0.stats.clone() })
     }

@@ -10,10 +10,10 @@ use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SystemClock;
 use flamelake_wire::admin::TenantState;
 
+use crate::access_tracker::AccessTracker;
 use crate::directory::{State, TenantDirectory};
 use crate::records::{Records, TenantRecord};
 use crate::usage::Month;
-use crate::visits::AccessTracker;
 
 fn open(bucket: &Bucket) -> Arc<TenantDirectory> {
     TenantDirectory::new(
@@ -62,7 +62,7 @@ async fn a_lost_change_lets_no_request_in_and_stops_the_retention() {
         add_a_day(&running).await;
     }
     running.write_version_marker().await.unwrap();
-    let keys = Vec::from_iter(bucket.list("admin/").await.unwrap().into_iter().map(|entry| entry.key));
+    let keys: Vec<_> = bucket.list("admin/").await.unwrap().into_iter().map(|entry| entry.key).collect();
     let is_closed = async || {
         let fresh = open(&bucket);
         let is_closed = fresh.refresh().await.is_err();
@@ -129,7 +129,9 @@ async fn a_life_outlasts_a_release_that_drops_the_field() {
     }
     // Release 0.2.0 writes snapshots without the field `life`.
     let mut snapshot = running.snapshot();
-    snapshot.records.tenants.values_mut().for_each(|record| record.life = 0);
+    for record in snapshot.records.tenants.values_mut() {
+        record.life = 0;
+    }
     snapshot.version += 1;
     assert!(crate::changes::append(&bucket, &mut snapshot).await.unwrap());
     for (directory, endings) in [(running, 11), (open(&bucket), 0)] {
@@ -143,9 +145,9 @@ async fn a_life_outlasts_a_release_that_drops_the_field() {
 
 #[test]
 fn strangers_do_not_displace_a_known_token() {
-    let mut visits = AccessTracker::default();
+    let mut access_tracker = AccessTracker::default();
     for (at_ms, token) in (0..10_000).zip(["agent"].into_iter().chain(std::iter::repeat(""))) {
-        visits.note(
+        access_tracker.note(
             AccessAttempt {
                 token,
                 sha256: "",
@@ -156,7 +158,7 @@ fn strangers_do_not_displace_a_known_token() {
             at_ms,
         );
     }
-    let refused = visits.list_refused(10_000);
+    let refused = access_tracker.list_refused(10_000);
     assert!(
         refused.len() <= 1000
             && refused[0].sender.tenant.len() == 200

@@ -1,15 +1,15 @@
 //! Collects when and from which address each token was last used, from running processes and from the records that stopped processes have
 //! saved.
 
-use flamelake_api::roles::inquiry::{decode_cluster_message_from_json, encode_cluster_message_as_json};
+use flamelake_api::roles::broadcast::{decode_cluster_message_from_json, encode_cluster_message_as_json};
 use flamelake_model::{DAY_MS, StatusError};
 use flamelake_object_storage::{StorageError, StoredObjectMetadata};
 use futures::future::join_all;
 
+use crate::access_tracker::{LastTokenUses, merge_uses};
 use crate::changes::{REQUESTS_AT_ONCE, to_status};
 use crate::members::MemberRequest;
 use crate::service::AdminService;
-use crate::visits::{LastTokenUses, merge_uses};
 
 pub(crate) const USES_FOLDER: &str = "admin/token-uses/";
 
@@ -45,7 +45,10 @@ impl AdminService {
                 .put(&key, encode_cluster_message_as_json(&self.read_uses(&old).await?).into())
                 .await
                 .map_err(to_status)?;
-            self.bucket.delete_all(&Vec::from_iter(old.into_iter().map(|entry| entry.key))).await.map_err(to_status)?;
+            self.bucket
+                .delete_all(&old.into_iter().map(|entry| entry.key).collect::<Vec<_>>())
+                .await
+                .map_err(to_status)?;
         }
         Ok(())
     }

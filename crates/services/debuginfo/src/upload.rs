@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use flamelake_api::debuginfo::v1alpha1 as v1;
 use flamelake_api::roles::UploadQuota;
-use flamelake_model::source_map::source_map_content_hash;
+use flamelake_debug_files::source_map::source_map_content_hash;
 use flamelake_model::{ErrorCode, HasErrorCode as _, StatusError, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_rpc::RequestMemoryAccount;
@@ -179,7 +179,7 @@ impl DebugInfoUploads {
         self.check_file_size(tenant, id, offset.saturating_add(announced_bytes)).await?;
         let check_room = async {
             self.quota.check(tenant, announced_bytes).await?;
-            drop(self.store.claim_room(announced_bytes).await?);
+            drop(self.store.reserve_space(announced_bytes).await?);
             Ok(())
         };
         self.drop_if_refused(tenant, id, check_room.await).await?;
@@ -228,7 +228,7 @@ impl DebugInfoUploads {
         let replace = async {
             if listed.has_table {
                 // The old table must stay if the new one has no room.
-                drop(self.store.claim_room(bytes.len() as u64).await?);
+                drop(self.store.reserve_space(bytes.len() as u64).await?);
                 self.store.drop_marker(tenant, &id).await?;
             }
             self.store.finish(tenant, &id, &table, bytes).await
@@ -252,7 +252,7 @@ impl DebugInfoUploads {
         listed: &StoredObjects,
         upload: PendingUpload,
     ) -> Result<(StoredTable, Bytes), StatusError> {
-        let _turn = self.conversions.acquire().await.map_err(|error| StatusError::internal(error.to_string()))?;
+        let _permit = self.conversions.acquire().await.map_err(|error| StatusError::internal(error.to_string()))?;
         let memory = RequestMemoryAccount::current();
         memory.reserve_bytes(usize::try_from(listed.bytes()).unwrap_or(usize::MAX))?;
         let file = self.store.read_file(tenant, id, listed).await?;

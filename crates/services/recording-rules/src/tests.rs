@@ -13,10 +13,10 @@ use flamelake_api::flamelake::prometheus::v1::WriteRequest;
 use flamelake_api::roles::{ProfileAbsenceQuery, ProfileTotalsQuery, SeriesGroupAggregate};
 use flamelake_api::types::v1::LabelPair;
 use flamelake_config::Limits;
-use flamelake_model::recording_rule::{ConfiguredRecordingRules, RecordingRuleSpec};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
 use flamelake_object_storage::{BucketDependencies, RetryPolicy};
 use flamelake_runtime::clock::Clock as _;
+use flamelake_tenant_rules::recording_rule::{ConfiguredRecordingRules, RecordingRuleSpec};
 use flamelake_testkit::FakeClock;
 use object_store::memory::InMemory;
 use parking_lot::Mutex;
@@ -36,20 +36,20 @@ struct FakeQuerier {
     is_empty: AtomicBool,
     /// If set, queries whose selector contains `unsure` fail.
     is_unavailable: AtomicBool,
-    silence: idle::FakeSilence,
+    idle: idle::FakeAbsence,
 }
 
 #[async_trait]
 impl ProfileTotalsReader for FakeQuerier {
     async fn is_silent(&self, query: ProfileAbsenceQuery) -> bool {
-        self.silence.answer(query.is_confirmed, self.is_empty.load(Ordering::Relaxed))
+        self.idle.answer(query.is_confirmed, self.is_empty.load(Ordering::Relaxed))
     }
 
     async fn window_totals(
         &self,
         query: ProfileTotalsQuery,
     ) -> Result<flamelake_model::PossiblyIncompleteAnswer<Vec<SeriesGroupAggregate>>, StatusError> {
-        self.silence.queries.fetch_add(1, Ordering::Relaxed);
+        self.idle.queries.fetch_add(1, Ordering::Relaxed);
         let selector = query.selector.to_string();
         let has = |word: &str| selector.contains(&format!("\"{word}\""));
         if has("broken") || (has("unsure") && self.is_unavailable.load(Ordering::Relaxed)) {

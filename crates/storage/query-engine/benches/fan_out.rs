@@ -13,13 +13,13 @@ use flamelake_block::meta::Ulid;
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
-use flamelake_model::query::{PartialAnswer, PartialResult, Query, Selection, kind};
+use flamelake_call_tree::tree::Tree;
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
-use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
 use flamelake_query_engine::{PartialAnswerMerger, execute_query};
+use flamelake_query_model::query::{PartialAnswer, PartialResult, Query, Selection, kind};
 use flamelake_symbols::SymbolTable;
 use flamelake_testkit::ProfileFrameBuilder;
 use rand::rngs::StdRng;
@@ -123,7 +123,9 @@ fn run_once(runtime: &tokio::runtime::Runtime, query: &Query, blocks: &[BlockRea
     let travelled: Vec<PartialAnswer> = answers.into_iter().map(round_trip).collect();
     let arrived = Instant::now();
     let mut merger = PartialAnswerMerger::new(query, u64::MAX);
-    travelled.into_iter().for_each(|answer| merger.add(answer).expect("within bounds"));
+    for answer in travelled {
+        merger.add(answer).expect("within bounds");
+    }
     merger.finish().expect("an answer");
     [read - started, arrived - read, arrived.elapsed()]
 }

@@ -10,12 +10,13 @@ use flamelake_block::meta::Ulid;
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
-use flamelake_model::query::{ExemplarKind, FunctionSelector, Query, SampleFilter, Selection, kind};
+use flamelake_model::function_selector::FunctionSelector;
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
 use flamelake_query_engine::{PartialAnswerMerger, execute_query};
+use flamelake_query_model::query::{ExemplarKind, Query, SampleFilter, Selection, kind};
 use flamelake_symbols::SymbolTable;
 use flamelake_testkit::ProfileFrameBuilder;
 use rand::rngs::StdRng;
@@ -141,7 +142,9 @@ fn merge(criterion: &mut Criterion, runtime: &tokio::runtime::Runtime, reader: &
         group.bench_function(size, |bencher| {
             bencher.iter(|| {
                 let mut merger = PartialAnswerMerger::new(&query, u64::MAX);
-                (0..parts).for_each(|_| merger.add(answer.clone()).expect("within bounds"));
+                for _ in 0..parts {
+                    merger.add(answer.clone()).expect("within bounds");
+                }
                 merger.finish().expect("an answer")
             });
         });

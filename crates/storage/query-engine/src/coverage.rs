@@ -15,11 +15,12 @@ use std::collections::{BTreeSet, HashMap};
 use std::hash::BuildHasher as _;
 
 use flamelake_block::sums::{BucketedTimeRange, ProfileTotalsReadPlan, ProfileTotalsRow, ProfileTotalsSectionId};
-use flamelake_model::coverage::{Coverage, ProcessCoverage, PushSummary};
 use flamelake_model::hourly;
 use flamelake_model::process::SampleLabelNamesByService;
-use flamelake_model::query::{Query, QueryStats, SampleFilter, kind};
+use flamelake_model::push_summary::PushSummary;
 use flamelake_model::rows::ProfileRow;
+use flamelake_query_model::coverage::{Coverage, ProcessCoverage};
+use flamelake_query_model::query::{Query, QueryStats, SampleFilter, kind};
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use flamelake_runtime::yield_to_other_tasks;
 use foldhash::fast::RandomState;
@@ -50,7 +51,9 @@ pub(crate) async fn query_coverage(
     let filter = SeriesFilter::for_values(query);
     let partitions = select_series(source, &filter).await?;
     let mut new_labels = SampleLabelNamesByService::default();
-    partitions.iter().for_each(|partition| add_thread_labels(&mut new_labels, &kind.sample_labels, partition, &filter));
+    for partition in &partitions {
+        add_thread_labels(&mut new_labels, &kind.sample_labels, partition, &filter);
+    }
     let mut sample_labels = kind.sample_labels.clone();
     sample_labels.merge(new_labels.clone());
 
@@ -142,7 +145,7 @@ impl Scan<'_> {
             return NumberBySeries::default();
         }
         let matches = |series: &u32| self.filter.matches_labels(&partition.entries[*series as usize], |_| false);
-        let series = Vec::from_iter(processes.selected.iter().copied().filter(matches));
+        let series: Vec<_> = processes.selected.iter().copied().filter(matches).collect();
         self.groups.resolve_series(partition, &series)
     }
 
@@ -192,7 +195,8 @@ impl Scan<'_> {
                     } else if self.needs_totals() {
                         let summary = if series == owner { row.summary } else { without_pushes(row.summary) };
                         self.totals.add(process, member, Piece { summary, total: row.total, group });
-                        self.found.has_states |= group.is_some() && partition.entries[series as usize].traits.is_gauge;
+                        self.found.has_states |=
+                            group.is_some() && partition.entries[series as usize].properties.is_gauge;
                     }
                 }
             }
@@ -227,7 +231,7 @@ impl Scan<'_> {
 
     fn add_rows(&mut self, pass: &mut Pass<'_>, series: u32, is_selected: bool, rows: &[ProfileRow]) {
         let Some(process) = pass.processes.find(series) else { return };
-        let traits = pass.partition.entries[series as usize].traits;
+        let properties = pass.partition.entries[series as usize].properties;
         let group = pass.group_of.get(series);
         let member = pass.processes.find_member(series);
         let needs_totals = is_selected && self.needs_totals();
@@ -242,10 +246,10 @@ impl Scan<'_> {
             if needs_totals {
                 // If both copies of a retried push were stored, it occurs twice in its first series. It then counts twice, because queries
                 // also add up its values twice.
-                let summary = hourly::summarise_pushes_in_row(row, traits.is_hourly);
+                let summary = hourly::summarise_pushes_in_row(row, properties.is_hourly);
                 let summary = if first == series { summary } else { without_pushes(summary) };
                 self.totals.add(process, member, Piece { summary, total: row.total, group });
-                self.found.has_states |= traits.is_gauge && group.is_some();
+                self.found.has_states |= properties.is_gauge && group.is_some();
             }
         }
     }

@@ -3,19 +3,19 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use flamelake_model::heatmap::{
-    HEATMAP_DOTS_MAX, HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey,
-};
-use flamelake_model::query::{Query, QueryStats, kind};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch};
 use flamelake_model::{Labels, ProfileId, TimestampNs};
+use flamelake_query_model::heatmap::{
+    HEATMAP_DOTS_MAX, HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey,
+};
+use flamelake_query_model::query::{Query, QueryStats, kind};
+use flamelake_runtime::yield_to_other_tasks;
 
 use crate::bounds::check_dots;
 use crate::groups::Groups;
 use crate::labels::without_annotations;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_series};
 use crate::{ProfileSource, ProfileSourceError};
-use flamelake_runtime::yield_to_other_tasks;
 
 /// Returns one dot per profile or span. The dots are grouped by the values of the query's `group_by` labels, and the groups are sorted.
 pub(crate) async fn query_heatmap(
@@ -147,8 +147,8 @@ impl<'a> Dots<'a> {
 
     fn finish(self) -> Vec<HeatmapDotGroup> {
         let all = self.groups.into_values().into_iter().zip(self.dots).filter(|(_, dots)| !dots.is_empty());
-        let mut groups =
-            Vec::from_iter(all.map(|(group, dots)| HeatmapDotGroup { group, dots: dots.into_values().collect() }));
+        let mut groups: Vec<_> =
+            all.map(|(group, dots)| HeatmapDotGroup { group, dots: dots.into_values().collect() }).collect();
         groups.sort_by(|left, right| left.group.cmp(&right.group));
         groups
     }

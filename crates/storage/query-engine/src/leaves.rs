@@ -3,7 +3,7 @@
 //!
 //! The new leaf of every call path is computed once per partition, so each regular expression is tested only once for each function name.
 
-use flamelake_model::function_series::FunctionRegex;
+use flamelake_model::function_selector::FunctionRegex;
 use flamelake_symbols::SymbolSource;
 
 use crate::call_site::CallSite;
@@ -44,7 +44,9 @@ impl LeafMap {
         // omit it.
         values.retain(|(node, _)| *node != 0 && site.accepts(*node));
         if !self.0.is_empty() {
-            values.iter_mut().for_each(|(node, _)| *node = self.0[*node as usize]);
+            for (node, _) in values.iter_mut() {
+                *node = self.0[*node as usize];
+            }
         }
     }
 }

@@ -10,10 +10,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use flamelake_model::query::{Query, QueryStats, Reads, SampleFilter, SumDetail};
+use flamelake_call_tree::top_k::{CallTrie, TrieSum};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
-use flamelake_model::top_k::{CallTrie, TrieSum};
 use flamelake_model::{TimestampMs, label_name};
+use flamelake_query_model::query::{Query, QueryStats, Reads, SampleFilter, SumDetail};
 use flamelake_runtime::boxed;
 use flamelake_symbols::SymbolSource;
 
@@ -246,7 +246,7 @@ impl<'a> PartitionSumReader<'a> {
             return Ok(sum);
         }
         if joins_later {
-            let stacks = Vec::from_iter(values.iter().map(|(stack, _)| *stack));
+            let stacks: Vec<_> = values.iter().map(|(stack, _)| *stack).collect();
             symbols = join_addresses(&*symbols, Some(&stacks), context).await;
         }
         // Building the tree of call paths (the call trie) is expensive, and an ingester keeps receiving new stacks. So reuse the tree of

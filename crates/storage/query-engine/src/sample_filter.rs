@@ -1,8 +1,8 @@
 //! Filters rows: profiles by their id, and samples by their span and trace ids.
 
 use flamelake_model::ProfileId;
-use flamelake_model::query::SampleFilter;
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch};
+use flamelake_query_model::query::SampleFilter;
 
 /// The profile, span and trace ids of a [`SampleFilter`], sorted for binary search. The filter's condition on the call path is not part of
 /// this type, and is tested per stack.
@@ -75,9 +75,13 @@ impl RowFilter {
         };
         let rows = (start..).zip(stacks.iter().zip(values));
         if self.accepts_every_sample() {
-            rows.for_each(|(_, (&stack, &value))| take(stack, value));
+            for (_, (&stack, &value)) in rows {
+                take(stack, value);
+            }
         } else {
-            rows.filter(|(at, _)| self.accepts_sample(batch, *at)).for_each(|(_, (&stack, &value))| take(stack, value));
+            for (_, (&stack, &value)) in rows.filter(|(at, _)| self.accepts_sample(batch, *at)) {
+                take(stack, value);
+            }
         }
     }
 }

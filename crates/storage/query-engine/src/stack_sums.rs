@@ -5,13 +5,13 @@ use std::ops::RangeInclusive;
 
 use flamelake_block::sums::BucketedTimeRange;
 use flamelake_model::TimestampNs;
-use flamelake_model::query::{QueryStats, SampleFilter};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch};
+use flamelake_query_model::query::{QueryStats, SampleFilter};
+use flamelake_runtime::yield_to_other_tasks;
 
 use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter};
 use crate::{ProfileSource, ProfileSourceError};
-use flamelake_runtime::yield_to_other_tasks;
 
 /// The sums move to a dense array when more than `1 / DENSE_SHARE` of all stacks have a value (docs/design/queries.md#tries-and-sums).
 const DENSE_SHARE: u32 = 16;
@@ -150,13 +150,19 @@ impl StackSums {
     pub(crate) fn for_each_sum(&self, mut take: impl FnMut(u32, i64)) {
         match self {
             Self::Listed { parts, .. } => {
-                parts.iter().filter(|(_, part)| *part != 0).for_each(|(stack, part)| take(*stack, *part));
+                for (stack, part) in parts.iter().filter(|(_, part)| *part != 0) {
+                    take(*stack, *part);
+                }
             }
             Self::Sparse { sums, .. } => {
-                sums.iter().filter(|(_, sum)| **sum != 0).for_each(|(stack, sum)| take(*stack, *sum))
+                for (stack, sum) in sums.iter().filter(|(_, sum)| **sum != 0) {
+                    take(*stack, *sum);
+                }
             }
             Self::Dense(sums) => {
-                (0_u32..).zip(sums).filter(|(_, sum)| **sum != 0).for_each(|(stack, sum)| take(stack, *sum));
+                for (stack, sum) in (0_u32..).zip(sums).filter(|(_, sum)| **sum != 0) {
+                    take(stack, *sum);
+                }
             }
         }
     }

@@ -8,16 +8,16 @@ mod function_index;
 mod function_series;
 mod stack_filter;
 
-use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind};
-use flamelake_model::query::kind::GoPgoOptions;
-use flamelake_model::query::{
+use flamelake_call_tree::tree::Tree;
+use flamelake_model::function_selector::FunctionRegex;
+use flamelake_model::selector::Selector;
+use flamelake_model::{Labels, ProfileId, ProfileType, TimeRange, TimestampMs, label_name};
+use flamelake_query_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind};
+use flamelake_query_model::query::kind::GoPgoOptions;
+use flamelake_query_model::query::{
     ExemplarKind, FunctionSeriesQuery, HeatmapQuery, PartialAnswer, PartialResult, PartialTimeSeries, Query,
     SampleFilter, Selection, TimeSeriesQuery, kind,
 };
-use flamelake_model::selector::Selector;
-use flamelake_model::tree::Tree;
-use flamelake_model::{Labels, ProfileId, ProfileType, TimeRange, TimestampMs, label_name};
 use futures::executor::block_on;
 use proptest::prelude::*;
 
@@ -440,7 +440,7 @@ fn time_spans_are_those_of_partitions() {
     )
     .result
     {
-        PartialResult::TimeSpan(span) => span.map(|span| (span.min.to_ms().0, span.max.to_ms().0)),
+        PartialResult::TimeSpan(span) => span.map(|span| (span.start().0, span.end().0)),
         other => panic!("unexpected result, expected time span: {other:?}"),
     };
     assert_eq!(span(&[], 1, 1_000), None);
@@ -559,7 +559,9 @@ fn any_query() -> impl Strategy<Value = Query> {
                 }),
                 12 | 13 => {
                     let mut sample_labels = flamelake_model::process::SampleLabelNamesByService::default();
-                    (0..if kind == 12 { 3 } else { 1 }).for_each(|at| sample_labels.insert(&format!("s{at}"), "core"));
+                    for at in 0..if kind == 12 { 3 } else { 1 } {
+                        sample_labels.insert(&format!("s{at}"), "core");
+                    }
                     let group_by = vec![if flag { "pod" } else { "core" }.to_owned()];
                     Query::new(typed, kind::Coverage { may_pool: true, group_by, cell_ms: step_ms, sample_labels })
                 }

@@ -7,9 +7,10 @@ mod points;
 
 use std::collections::HashMap;
 
-use flamelake_model::query::{ExemplarKind, PartialTimeSeries, Query, QueryStats, SampleFilter, Selection, kind};
 use flamelake_model::rows::{ProfileRow, SeriesLabelsAndTimeRange};
 use flamelake_model::{ProfileId, hourly};
+use flamelake_query_model::query::{ExemplarKind, PartialTimeSeries, Query, QueryStats, SampleFilter, Selection, kind};
+use flamelake_runtime::yield_to_other_tasks;
 use foldhash::fast::RandomState;
 
 use self::points::GroupPoints;
@@ -23,7 +24,6 @@ use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_ser
 use crate::stack_filter::function_tree;
 use crate::stack_sums::unknown_stack_error;
 use crate::{ProfileSource, ProfileSourceError, QueryContext};
-use flamelake_runtime::yield_to_other_tasks;
 
 /// Returns one time series for each combination of `group_by` label values, sorted by those values.
 pub(crate) async fn query_time_series(
@@ -155,19 +155,19 @@ impl<'a> Buckets<'a> {
     /// Adds profiles of one series, each with its value.
     fn add<'r>(&mut self, series: u32, profiles: impl IntoIterator<Item = (&'r ProfileRow, i64)>) {
         let Some(group) = self.group_of.get(series) else { return };
-        let SeriesLabelsAndTimeRange { labels, traits, .. } = &self.entries[series as usize];
+        let SeriesLabelsAndTimeRange { labels, properties, .. } = &self.entries[series as usize];
         let points = &mut self.points[group as usize];
-        let annotation = traits.has_sampling_rule.then(|| sampling_annotation(labels)).flatten();
+        let annotation = properties.has_sampling_rule.then(|| sampling_annotation(labels)).flatten();
         for (profile, value) in profiles {
             let Some(bucket) = self.grid.bucket(profile.time_ns) else { continue };
-            let is_new = !traits.is_gauge || *self.counted.entry((group, profile.id)).or_insert(series) == series;
-            let pushes = hourly::summarise_pushes_in_row(profile, traits.is_hourly).pushes;
+            let is_new = !properties.is_gauge || *self.counted.entry((group, profile.id)).or_insert(series) == series;
+            let pushes = hourly::summarise_pushes_in_row(profile, properties.is_hourly).pushes;
             points.add(bucket, value, u64::from(is_new) * pushes);
             if let Some(annotation) = &annotation {
                 points.annotate(bucket, annotation);
             }
             // The sum of an hour is not an example of a profile.
-            if self.exemplars && !traits.is_hourly {
+            if self.exemplars && !properties.is_hourly {
                 points.add_exemplar_candidate(bucket, profile, value, labels);
             }
         }
@@ -183,7 +183,7 @@ impl<'a> Buckets<'a> {
             group,
             points: points.finish(&self.grid, &self.query.group_by),
         };
-        let mut series = Vec::from_iter(self.groups.into_values().into_iter().zip(self.points).map(finish));
+        let mut series: Vec<_> = self.groups.into_values().into_iter().zip(self.points).map(finish).collect();
         series.retain(|series| !series.points.is_empty());
         series.sort_by(|left, right| left.group.cmp(&right.group));
         series

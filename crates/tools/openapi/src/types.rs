@@ -2,7 +2,7 @@
 
 use flamelake_comparison::compare::Comparison;
 use flamelake_detection::finding::{FindingList, ReleasesResponse};
-use flamelake_detection::overview::{EmptyResultReason, FirstLeadList, ServiceOverviewResponse, TraceReport};
+use flamelake_detection::overview::{BadgeList, EmptyResultReason, ServiceOverviewResponse, TraceReport};
 use flamelake_readings::report::{AggregatedProfileReport, ProfileTypeListResponse};
 use flamelake_wire::moment::ParsedRange;
 use flamelake_wire::receivers::ReceiverTest;
@@ -32,7 +32,7 @@ pub(crate) fn describe_types() -> Map<String, Value> {
         parameters::FindingsApiParameters, alerts::AlertGroup, alerts::ExplanationParameters, admin::CreateSessionRequest
     );
     schemas.extend(describe!(for_serialize:
-        ApiErrorBody, AggregatedProfileReport, ProfileTypeListResponse, Comparison, FindingList, ReceiverTest, ReleasesResponse, ServiceOverviewResponse, FirstLeadList, TraceReport, RequestIds, ParsedRange, EmptyResultReason,
+        ApiErrorBody, AggregatedProfileReport, ProfileTypeListResponse, Comparison, FindingList, ReceiverTest, ReleasesResponse, ServiceOverviewResponse, BadgeList, TraceReport, RequestIds, ParsedRange, EmptyResultReason,
         alerts::AlertReceipt, alerts::AlertExplanation, functions::FunctionSearchResponse, functions::FunctionTimeline,
         pushes::IngestResponse, pushes::RefusalList, pushes::IngestionTotalsByService, pushes::IngestionCardinalityReport, deletes::DeleteRequestList, admin::TenantList,
         admin::TenantDetails, admin::AccessTokenDetails, admin::CreatedToken, admin::TokenList, admin::UsageReport, admin::TenantLimitValues, admin::AccessDenialReport,
@@ -55,8 +55,7 @@ fn simplify(schema: &mut Schema) {
         let explain =
             |variant: &Value| Some(format!(" `{}`: {}", variant["const"].as_str()?, variant["description"].as_str()?));
         text.extend(variants.iter().filter_map(explain));
-        *schema =
-            schemars::json_schema!({"type": "string", "enum": Vec::from_iter(variants.iter().flat_map(list_names))});
+        *schema = schemars::json_schema!({"type": "string", "enum": variants.iter().flat_map(list_names).collect::<Vec<_>>()});
     }
     if !text.is_empty() {
         let text = text.replace("`None`", "`null`").replace("[`", "`").replace("`]", "`").replace('\n', " ");

@@ -27,7 +27,6 @@ use crate::mistake::{Mistake, RETENTION};
 use crate::plan::{Plan, TENANTS, draw};
 use crate::plant::PlantedBug;
 use crate::process::Process;
-use crate::release::Release;
 use crate::report::SimulationReport;
 use crate::step::{Delete, EtcdFault, ProcessKind, Step, StoreFaultRates};
 use crate::wiring::{ProcessContext, outcome_name};
@@ -330,7 +329,9 @@ impl Driver {
             Step::RestoreRetention => *self.world.retention.lock() = RETENTION,
             Step::PowerOff => {
                 self.world.trace("world", || "the power is off".to_owned());
-                self.processes.iter_mut().for_each(Process::kill);
+                for process in self.processes.iter_mut() {
+                    process.kill();
+                }
                 self.kept_down.extend(self.kinds.keys().cloned());
                 self.world.wake_all();
             }
@@ -386,9 +387,7 @@ impl Driver {
         let mut started = Process::new(name, &format!("{name}:{process}"), clock.clone());
         let (stop, stopped) = oneshot::channel();
         started.stop = Some(stop);
-        let release = Release::choose(&self.world);
         let context = ProcessContext {
-            release,
             world: Arc::clone(&self.world),
             process,
             name: name.to_owned(),
@@ -397,7 +396,7 @@ impl Driver {
             endpoints: started.endpoints.clone(),
         };
         let world = Arc::clone(&self.world);
-        self.world.trace("world", || format!("{name} starts as process {process}, {release:?}"));
+        self.world.trace("world", || format!("{name} starts as process {process}"));
         started.spawn(async move {
             let outcome = match kind {
                 ProcessKind::Ingester => context.ingester(stopped).await,
@@ -526,7 +525,7 @@ impl Driver {
                     let wrong = ledger.lock().check_answer(tenant, &expected, &answer);
                     let (missing, wrong): (Vec<_>, Vec<_>) =
                         wrong.into_iter().partition(|wrong| wrong.starts_with(DATA_LOSS_PREFIX));
-                    wrong.into_iter().for_each(|wrong| world.fail(wrong));
+                    for wrong in wrong { world.fail(wrong); }
                     match (final_check, missing.into_iter().next()) {
                         (Some(final_check), None) => final_check.lock().0 -= 1,
                         (Some(final_check), missing) => final_check.lock().1 = missing,

@@ -10,12 +10,12 @@ use bytes::Bytes;
 use flamelake_api::roles::{
     AppendRequest, FlushedBlock, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
 };
-use flamelake_catalog::{CatalogError, CatalogState, CatalogStore, Commit, StoredCommit, UnflushedRowsMarker};
+use flamelake_catalog::{CatalogError, CatalogState, CatalogStore, Commit, IngesterMark, StoredCommit};
 use flamelake_journal::log::{ReplayableLog, SegmentPutError, SegmentStream, WritableLog};
 use flamelake_journal::{JournalError, JournalMetrics, LogId, LogStore};
-use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::Bucket;
+use flamelake_query_model::query::PartialAnswer;
 use flamelake_runtime::clock::SharedClock;
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
@@ -39,12 +39,12 @@ pub enum PlantedBug {
     /// writing).
     OpenLogLags,
     /// Garbage collection deletes every block that the catalog does not list, as soon as the creation time in the block's id is older than
-    /// the grace period. Release 0.1.1 did this.
+    /// the grace period.
     SweepByAge,
     /// Expired blocks are removed without a grace period.
     RetentionWithoutGrace,
     /// An ingester fails to record in the catalog that its write-ahead log holds unflushed rows of the tenant. Its commit omits that entry,
-    /// the `UnflushedRowsMarker`.
+    /// the `IngesterMark`.
     MissingMark,
     /// An ingester answers for every block that it was ever offered, even if a merge or a delete has replaced it since.
     AnswerForReplacedBlocks,
@@ -95,10 +95,7 @@ impl PlantedBug {
             return bytes;
         }
         let Ok(mut stored) = StoredCommit::parse(&bytes) else { return bytes };
-        stored
-            .commit
-            .covered
-            .retain(|key, _| UnflushedRowsMarker::from_key(key).is_some() != (self == Self::MissingMark));
+        stored.commit.covered.retain(|key, _| IngesterMark::from_key(key).is_some() != (self == Self::MissingMark));
         stored.to_bytes().into()
     }
 
@@ -121,7 +118,7 @@ async fn sweep_by_age(
     clock: &SharedClock,
     tenant: &TenantId,
 ) -> Result<(), CatalogError> {
-    // Loading a lost catalog would repair it. Release 0.1.1 took it for an empty one.
+    // Loading a lost catalog would repair it. The planted sweeper takes it for an empty one.
     let is_lost = !catalog.has_commits(tenant).await?;
     let mut state = if is_lost { Arc::default() } else { catalog.load(tenant).await? };
     let stored = catalog.stored_blocks(tenant).await?;

@@ -9,13 +9,14 @@ use flamelake_catalog::{CATALOG_FORMAT_MAX, CatalogConfig, CatalogStore};
 use flamelake_cluster::{Cluster, ClusterConfig, ClusterDeps, ProcessLifecycle};
 use flamelake_compactor::{Compactor, CompactorConfig, CompactorDeps};
 use flamelake_config::{ByteSize, Limits, LimitsSource};
-use flamelake_distributor::{DistributorCountFn, IngesterRouter, IngesterRouterDeps};
+use flamelake_distributor::{DistributorConfig, DistributorCountFn, IngesterRouter, IngesterRouterDeps};
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps};
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
+use flamelake_pyroscope_api::PyroscopeApi;
 use flamelake_querier::{Querier, QuerierConfig, QuerierDeps};
-use flamelake_query_api::{QueryApi, QueryApiDeps};
+use flamelake_query_frontend::{QueryFrontend, QueryFrontendDeps};
 use flamelake_ring::{ClusterRole, MemberId, MemberIdentity, Ring, RingConfig, RingDeps};
 use flamelake_rpc::TenancyMode;
 use flamelake_runtime::clock::SharedClock;
@@ -30,7 +31,6 @@ use ulid::Ulid;
 use crate::endpoints::{Endpoints, FrontEnd, PeerApis, ShutdownMode};
 use crate::layout::{CompactorOwnership, Layout, common_format};
 use crate::mistake::ORPHAN_GRACE;
-use crate::release::Release;
 use crate::remote::SimRemote;
 use crate::world::etcd::SimEtcd;
 use crate::world::store::SimStore;
@@ -54,10 +54,18 @@ pub(crate) struct ProcessContext {
     pub(crate) address: String,
     pub(crate) clock: SharedClock,
     pub(crate) endpoints: Endpoints,
-    pub(crate) release: Release,
 }
 
 type Outcome = Result<&'static str, String>;
+
+/// The distributor spreads a tenant over more ingesters as its push rate rises. A third of the runs set a very low rate per ingester, so
+/// that the number of ingesters per tenant grows and shrinks during the run.
+fn distributor_config(world: &World) -> DistributorConfig {
+    let default = DistributorConfig::default();
+    let tenant_rate_per_shard =
+        if world.seed().is_multiple_of(3) { ByteSize(16) } else { default.tenant_rate_per_shard };
+    DistributorConfig { tenant_rate_per_shard, ..default }
+}
 
 fn text(error: impl std::fmt::Display) -> String {
     error.to_string()
@@ -93,8 +101,7 @@ impl ProcessContext {
             ..CatalogConfig::default()
         };
         let catalog = CatalogStore::new(bucket.clone(), Arc::clone(&self.clock), config, &registry);
-        let catalog =
-            Arc::new(catalog.with_automatic_format_upgrades(common_format(&self.world, self.release, members), drop));
+        let catalog = Arc::new(catalog.with_automatic_format_upgrades(common_format(&self.world, members), drop));
         Storage { bucket, catalog, registry }
     }
 
@@ -122,9 +129,9 @@ impl ProcessContext {
             address: self.address.clone(),
             zone: String::new(),
             log_url: roles.contains(&ClusterRole::Ingester).then(|| "bucket".to_owned()),
-            opens_marks: roles.contains(&ClusterRole::Ingester) && self.release == Release::Current,
-            storage_format: (self.release == Release::Current).then_some(CATALOG_FORMAT_MAX),
-            reads_format: (self.release == Release::Current).then_some(CATALOG_FORMAT_MAX),
+            opens_marks: roles.contains(&ClusterRole::Ingester),
+            storage_format: Some(CATALOG_FORMAT_MAX),
+            reads_format: Some(CATALOG_FORMAT_MAX),
         };
         let remote = SimRemote {
             world: Arc::clone(&self.world),
@@ -191,7 +198,7 @@ impl ProcessContext {
             distributors: DistributorCountFn::single(),
             registry: registry.clone(),
         };
-        let write = IngesterRouter::new(&self.release.distributor_config(&self.world), routes);
+        let write = IngesterRouter::new(&distributor_config(&self.world), routes);
         let deps = StoreGatewayDeps {
             symboliser: None,
             memory: MemoryPressure::disabled(),
@@ -202,7 +209,7 @@ impl ProcessContext {
         };
         let gateway = StoreGateway::new(StoreGatewayConfig::default(), deps);
         let deps = QuerierDeps {
-            ingesters: self.release.query_targets(cluster.members()),
+            ingesters: cluster.members(),
             gateways: Arc::new(gateway),
             catalog,
             limits: Arc::new(WorldLimits(Arc::clone(&self.world))),
@@ -210,16 +217,14 @@ impl ProcessContext {
             registry: registry.clone(),
         };
         let config = QuerierConfig { timeout: Duration::from_secs(30), ..QuerierConfig::default() };
-        let api = QueryApi::new(QueryApiDeps {
+        let frontend = QueryFrontend::new(QueryFrontendDeps {
             limits: Arc::clone(&deps.limits),
-            promql_samples_max: config.promql_samples_max,
-            kept_paths_bytes_max: 0,
             executor: Arc::new(Querier::new(config, deps)),
             clock: Arc::clone(&self.clock),
             registry,
             budget: Budget::without_memory_limit(),
         });
-        let read = api.http_routes(TenancyMode::Multi);
+        let read = PyroscopeApi::new(frontend).http_routes(TenancyMode::Multi);
         self.serve(&cluster, None);
         self.endpoints.set_front(FrontEnd { write: Arc::new(write), admin: cluster.members(), read });
         self.run_member(lifecycle, &cluster, None, stop).await
@@ -228,7 +233,7 @@ impl ProcessContext {
     /// Runs a compactor, which merges blocks and deletes unused files from the bucket.
     pub(crate) async fn compactor(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
         // The simulation assigns tenants to compactors in advance, so this compactor does not register in the ring (the list of cluster
-        // members). It only reads the ring, to find the ingesters and the release of each member.
+        // members). It only reads the ring, to find the ingesters and the storage format of each member.
         let cluster = self.cluster(&[ClusterRole::Compactor]).await?;
         let ring = cluster.ring_handle();
         let layout = Layout(self.world.seed());

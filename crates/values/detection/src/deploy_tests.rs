@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use flamelake_call_tree::tree::{InputTreeNode, Tree};
 use flamelake_comparison::compare::{
     Comparison, ComparisonParameters, ComparisonRowScope, ComparisonSideCosts, ComparisonTable, ProcessCost,
     ProfileComparisonOptions, TIME_SLICES_MAX, compare_profile_sets,
 };
-use flamelake_model::Labels;
 use flamelake_model::selector::Selector;
-use flamelake_model::tree::{InputTreeNode, Tree};
+use flamelake_model::{Labels, TimeRange};
 use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod};
 use flamelake_testkit::recorded_runs::{read_recording, to_trees};
 use rand::rngs::StdRng;
@@ -18,7 +18,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use crate::watch::{
     MeasuredResource, ProcessCostInInterval, ProcessUsageHistory, ProfileSelection, Regression, RegressionSearch,
-    ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS,
+    ServiceUsageHistory, USAGE_HISTORY_STEP_MS,
 };
 
 const PROFILES_PER_MINUTE: usize = 4;
@@ -95,7 +95,9 @@ impl Deploy {
 
     fn merge(&self, profiles: &[&RecordedProfile]) -> Tree {
         let mut tree = Tree::new();
-        profiles.iter().for_each(|profile| tree.merge(profile.stacks));
+        for profile in profiles {
+            tree.merge(profile.stacks);
+        }
         if self.stretch == 1 {
             return tree;
         }
@@ -110,7 +112,7 @@ impl Deploy {
     }
 
     fn select_version(version: &str) -> ProfileSelection {
-        ProfileSelection::new(Selector::all().with_equal("version", version), TimeSpan::new(0, i64::MAX))
+        ProfileSelection::new(Selector::all().with_equal("version", version), TimeRange::half_open(0, i64::MAX))
     }
 
     fn compare_versions(&self) -> Comparison {
@@ -149,12 +151,12 @@ impl Deploy {
 
     fn observe(&self, side: usize, profiles: &[&RecordedProfile]) -> ComparisonSideCosts {
         let to_process = |(pod, own): (usize, &[&RecordedProfile])| {
-            let levels = Vec::from_iter(own.iter().map(|profile| self.sum(profile)));
+            let levels: Vec<_> = own.iter().map(|profile| self.sum(profile)).collect();
             let sum = levels.iter().sum();
             ProcessCost { fingerprint: (2 * side + pod) as u64, cost: sum, sum, levels }
         };
         let pods = profiles.chunk_by(|left, right| left.labels == right.labels);
-        let processes = Vec::from_iter(pods.enumerate().map(to_process));
+        let processes: Vec<_> = pods.enumerate().map(to_process).collect();
         let sum: f64 = processes.iter().map(|process| process.sum).sum();
         let seconds = (profiles.len() as i64 / 2 * self.profile_ms()) as f64 / 1000.0;
         let reading = AggregatedProfileValue {
@@ -172,7 +174,7 @@ impl Deploy {
     }
 
     fn to_point(&self, cell: &[RecordedProfile]) -> ProcessCostInInterval {
-        let span = TimeSpan::new(cell[0].at_ms, cell[cell.len() - 1].at_ms + self.profile_ms());
+        let span = TimeRange::half_open(cell[0].at_ms, cell[cell.len() - 1].at_ms + self.profile_ms());
         let sum: f64 = cell.iter().map(|profile| self.sum(profile)).sum();
         ProcessCostInInterval {
             span,

@@ -119,7 +119,7 @@ pub struct Finding {
     pub place: Option<SourceFileLine>,
     /// The finding's one pair of figures with its scope, formatted for display, such as `CPU 0.580 → 1.60 cores per pod`. It can be empty.
     pub change: String,
-    /// Whose cost `change` and `amount` are. A server of release 0.7.0 does not send this field.
+    /// Whose cost `change` and `amount` are.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scope: Option<CostScope>,
     /// For an incident or for restarts, the measurement before and during the trouble.
@@ -399,7 +399,9 @@ impl Release {
     /// Sets the tenant of this release, and that of its finding.
     pub fn set_tenant(&mut self, tenant: &str) {
         tenant.clone_into(&mut self.tenant);
-        self.finding.iter_mut().for_each(|finding| tenant.clone_into(&mut finding.tenant));
+        if let Some(finding) = &mut self.finding {
+            tenant.clone_into(&mut finding.tenant);
+        }
     }
 }
 

@@ -4,7 +4,7 @@
 //! The server writes all explanatory sentences in these responses. Each comes with a reference to the profiles that support it. Clients
 //! turn these references into links, commands or tool calls.
 //!
-//! The module [`incident`](crate::incident) finds what an overview reports. `lead` makes a mark of its verdicts, and `deviation` a band in
+//! The module [`incident`](crate::incident) finds what an overview reports. `lead` makes a badge of its verdicts, and `deviation` a band in
 //! a chart. `spread` says how far an incident reaches, and `grown` lists the functions that cost more during it. `suspects` chooses the
 //! services that a request examines.
 
@@ -64,14 +64,6 @@ pub struct ServiceOverviewResponse {
 }
 
 impl ServiceOverviewResponse {
-    /// Leaves only the kinds of findings and leads that release 0.6.0 knows. The leads still report the incidents.
-    pub fn leave_out_incidents(&mut self) {
-        self.findings.retain(|finding| !finding.kind.is_incident());
-        for lead in self.leads.iter_mut().filter(|lead| lead.kind == LeadKind::Restarts) {
-            lead.kind = LeadKind::Silence;
-        }
-    }
-
     /// Fills in `notable_versions`. A release with an open regression is listed as that finding. One that passed is news only if it is
     /// the newest and began within the range, and any other if it ran within the range.
     pub fn choose_notable_versions(&mut self) {
@@ -252,9 +244,10 @@ pub struct ProfilingSetupHint {
 /// The response of `/api/v1/overview/marks`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "MarkList")]
-pub struct FirstLeadList {
+pub struct BadgeList {
     /// The services that have a lead at the end of the range, those with a fault first.
-    pub marks: Vec<FirstLead>,
+    #[serde(rename = "marks")]
+    pub badges: Vec<Badge>,
     /// The faults among the marks that this request has computed, as findings without an id. `/api/v1/findings` lists the stored ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<Finding>,
@@ -265,7 +258,7 @@ pub struct FirstLeadList {
 /// The first lead of a service's overview that lasts and still goes on. The overview may show a finding in its place.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Mark")]
-pub struct FirstLead {
+pub struct Badge {
     /// The value of `service_name`.
     pub service: String,
     /// The service's tenant, if the request is for several tenants.

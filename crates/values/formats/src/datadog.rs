@@ -40,7 +40,7 @@ impl Event {
     }
 
     fn start_ns(&self) -> Option<i64> {
-        chrono::DateTime::parse_from_rfc3339(self.start.as_str()?).ok()?.timestamp_nanos_opt()
+        self.start.as_str()?.parse::<jiff::Timestamp>().ok()?.as_nanosecond().try_into().ok()
     }
 }
 
@@ -93,10 +93,9 @@ pub(crate) fn series(
             // Go's block and mutex profiles have the same sample types, so only the file name
             // distinguishes them.
             if name.contains("block.pprof") {
-                one.labels
-                    .iter_mut()
-                    .filter(|(label, _)| label == label_name::NAME)
-                    .for_each(|(_, value)| "block".clone_into(value));
+                for (_, value) in one.labels.iter_mut().filter(|(label, _)| label == label_name::NAME) {
+                    "block".clone_into(value);
+                }
             }
             if !is_delta
                 && one.label("runtime") == "go"

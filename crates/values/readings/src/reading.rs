@@ -22,24 +22,25 @@ mod series;
 mod windows;
 mod weight_groups;
 mod sampling;
-mod twins;
+mod duplicates;
 mod hourly;
 mod cpu_caveats;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::OnceLock;
 
-use flamelake_model::coverage::{
-    Coverage, GroupByValues, GroupTotals, POOL_WEIGHT_LABEL_MULTIPLIER, POOLED_PROCESSES_WEIGHT_LABEL, PoolMember,
+use flamelake_model::process::{
+    POOL_WEIGHT_LABEL_MULTIPLIER, POOLED_PROCESSES_WEIGHT_LABEL, SampleLabelNamesByService,
 };
-use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::sender::SenderKind;
 use flamelake_model::{Labels, ProfileType, is_gauge_profile_type, label_name};
+use flamelake_query_model::coverage::{Coverage, GroupByValues, GroupTotals, PoolMember};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use self::cpu_caveats::note_cpu_time_from_wall_clock;
 use self::cpu_caveats::note_implausible_cpu_time;
+use self::duplicates::duplicates_note;
 pub use self::hourly::{HourlyProfileSum, HourlyProfileSumPlan};
 pub use self::machine::MachineUptime;
 use self::machine::find_sampled_time;
@@ -50,7 +51,6 @@ use self::sampling::{sampling_note, take_kept_share};
 use self::steady::list_steady_runs;
 pub use self::steps::TimeSteps;
 use self::tally::{GroupTally, ProcessTally};
-use self::twins::twins_note;
 pub use self::weight_groups::ProfileWeightGroup;
 use self::weight_groups::weigh_snapshots;
 pub use self::windows::{RateWindows, TimeBucketWeights, TimedValue};
@@ -364,7 +364,7 @@ impl ProfileAggregator {
             cohort.has_machine_sender |= process.sender == SenderKind::Machine;
             cohort.spans.extend(match process.sender {
                 SenderKind::Process => unite(process.periods.iter().map(|period| (period.from_ms, period.until_ms))),
-                SenderKind::Machine => Vec::from_iter(self.sampled_time),
+                SenderKind::Machine => self.sampled_time.into_iter().collect::<Vec<_>>(),
             });
             self.total.cohorts.insert(number);
             for (position, sums) in process.groups.iter().enumerate() {
@@ -383,7 +383,9 @@ impl ProfileAggregator {
                 }
             }
         }
-        self.cohorts.iter_mut().for_each(|cohort| cohort.spans = unite(std::mem::take(&mut cohort.spans)));
+        for cohort in &mut self.cohorts {
+            cohort.spans = unite(std::mem::take(&mut cohort.spans));
+        }
     }
 
     /// Returns the rate, average or sum of all selected profiles.
@@ -450,7 +452,7 @@ impl ProfileAggregator {
         }
         if self.measure == AggregationMethod::Rate {
             notes.extend(sampling_note(&self.processes).or_else(|| self.note_short_profiles()));
-            notes.extend((self.rate_unit == "cores").then(|| twins_note(&self.processes)).flatten());
+            notes.extend((self.rate_unit == "cores").then(|| duplicates_note(&self.processes)).flatten());
         }
         if self.rate_unit == "cores" {
             notes.extend(note_implausible_cpu_time(&self.processes, self.rate_scale));

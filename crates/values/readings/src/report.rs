@@ -77,8 +77,7 @@ pub struct AggregatedProfileReport {
     /// The costliest source line of each function, keyed by the function's name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub places: BTreeMap<String, SourceFileLine>,
-    /// The stack filter of the request. Clients use it to verify that the filter was applied, because older servers
-    /// ignore the parameter.
+    /// The stack filter of the request.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub stacks: String,
     /// The flame graph.
@@ -149,7 +148,9 @@ impl AggregatedProfileReport {
             _ => None,
         };
         let Some(total) = cost_of(&self.total).filter(|_| self.total.profiles > 0) else { return };
-        self.groups.iter_mut().for_each(|group| group.reading.cost = cost_of(&group.reading));
+        for group in &mut self.groups {
+            group.reading.cost = cost_of(&group.reading);
+        }
         let of_functions = self.functions.iter_mut().flat_map(|row| [&mut row.own, &mut row.total]);
         for amount in of_functions.chain(self.packages.iter_mut().map(|row| &mut row.own)) {
             amount.cost = Some(prices.to_yearly_cost(amount.share * total.per_year));

@@ -23,8 +23,7 @@ pub struct AdminQueryParameters {
     pub before: Option<u64>,
 }
 
-/// The parameters for creating or updating a tenant or token. Unknown parameters are ignored. Servers of release 0.2.0 also ignore the
-/// parameter `keep`.
+/// The parameters for creating or updating a tenant or token. Unknown parameters are ignored.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "PutParameters")]
@@ -279,7 +278,9 @@ impl ServiceUsageCounters {
         self.query_ms += other.query_ms;
         self.query_rows += other.query_rows;
         self.last_refusal = self.last_refusal.take().max(other.last_refusal.clone());
-        other.refused.iter().for_each(|(reason, count)| *self.refused.entry(reason.clone()).or_default() += count);
+        for (reason, count) in &other.refused {
+            *self.refused.entry(reason.clone()).or_default() += count;
+        }
     }
 }
 

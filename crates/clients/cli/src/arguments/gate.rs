@@ -27,7 +27,9 @@ pub(crate) struct GateArgs {
 impl GateArgs {
     /// Returns an error if the candidate is slower than the baseline. Otherwise, prints the outcome to standard error.
     pub(crate) fn check(&self, found: &Comparison) -> anyhow::Result<()> {
-        self.decide(found)?.iter().for_each(|line| print_to_stderr(&escape_line_breaks(line)));
+        for line in &self.decide(found)? {
+            print_to_stderr(&escape_line_breaks(line));
+        }
         Ok(())
     }
 
@@ -58,8 +60,6 @@ impl GateArgs {
                 format_percent_change(work)
             )
         });
-        // Print the outcome of the check only if the response has the field `regressions`, on which the outcome is based. Older servers do
-        // not send that field.
-        Ok(found.regressions.as_ref().map(|_| outcome).into_iter().chain(hint).collect())
+        Ok(std::iter::once(outcome).chain(hint).collect())
     }
 }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use clap::{Args, Subcommand};
 use flamelake_api::debuginfo::v1alpha1 as v1;
 use flamelake_client::{CallError, Client};
-use flamelake_model::source_map::{source_map_content_hash, source_map_id};
+use flamelake_debug_files::source_map::{source_map_content_hash, source_map_id};
 use indicatif::{ProgressBar, ProgressStyle};
 use object::Object as _;
 use serde_json::json;
@@ -125,7 +125,7 @@ impl Upload {
         let client = self.target.client()?;
         let candidates = self.list_candidates();
         let parts = candidates.iter().filter(|it| matches!(it.content, Content::Part));
-        let parts = Vec::from_iter(parts.map(|it| it.file.as_path()));
+        let parts: Vec<_> = parts.map(|it| it.file.as_path()).collect();
         let mut stored = 0;
         let mut skipped = 0;
         let mut refused = 0;
@@ -300,10 +300,8 @@ impl List {
             let finished = finished_ms.map(show_time).unwrap_or_default();
             let bytes = object.size_bytes;
             let note = object.note;
-            // Older servers send neither `is_used` nor a note. With such a server, it is unknown whether the uploaded file is used to name
-            // stack frames.
-            let is_used = (object.is_used || !note.is_empty()).then_some(object.is_used);
-            let used = is_used.map_or("?", |is_used| if is_used { "yes" } else { "no" });
+            let is_used = object.is_used;
+            let used = if is_used { "yes" } else { "no" };
             let text = if note.is_empty() { name.clone() } else { format!("{name}: {note}") };
             let text = escape_line_breaks(&text);
             table.push_str(&format!("{id:<40}  {state:<9}  {bytes:>13}  {finished:<19}  {used:<4}  {text}\n"));

@@ -4,18 +4,16 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use bytes::{Buf as _, Bytes};
-use flamelake_model::heatmap::HeatmapDotGroup;
-use flamelake_model::query::{
-    ExemplarCandidate, Kind, PartialAnswer, PartialResult, PartialTimeSeries, PartialTimeSeriesPoint, Query,
-    QueryStats, TimeSpan,
+use flamelake_call_tree::top_k::{PartialTopK, SentSums, SumSet, TopKDemand};
+use flamelake_call_tree::tree::Tree;
+use flamelake_model::{ErrorCode, Label, Labels, ProfileId, StatusError, TimeRange, TimestampMs, TimestampNs};
+use flamelake_query_model::heatmap::HeatmapDotGroup;
+use flamelake_query_model::query::{
+    ExemplarCandidate, Kind, PartialAnswer, PartialResult, PartialTimeSeries, PartialTimeSeriesPoint, Query, QueryStats,
 };
-use flamelake_model::top_k::{Demand, SentSums, SumSet, Treetop};
-use flamelake_model::tree::Tree;
-use flamelake_model::{ErrorCode, Label, Labels, ProfileId, StatusError, TimestampMs, TimestampNs};
 use prost::Message as _;
 
 use super::bytes16;
-use super::table_of_0_5::{self, TableEncoding};
 use super::whole_trees::{decode_trees, encode_trees};
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_result as kind;
@@ -25,11 +23,8 @@ const CHUNK_BYTES: usize = 1 << 20;
 
 /// Encodes the query result of one process as a sequence of chunks for streaming. The last chunk carries an end marker with the total size
 /// and the query's statistics.
-pub fn encode_answer_as_chunks(
-    answer: PartialAnswer,
-    table_encoding: TableEncoding,
-) -> impl Iterator<Item = v1::AnswerChunk> {
-    let mut rest = Bytes::from(encode_result(answer.result, table_encoding).encode_to_vec());
+pub fn encode_answer_as_chunks(answer: PartialAnswer) -> impl Iterator<Item = v1::AnswerChunk> {
+    let mut rest = Bytes::from(encode_result(answer.result).encode_to_vec());
     let end = v1::AnswerEnd { bytes: rest.len() as u64, stats: Some(answer.stats.into()) };
     let mut end = Some(end);
     std::iter::from_fn(move || {
@@ -99,7 +94,7 @@ fn incomplete_answer(what: &str) -> StatusError {
     StatusError::new(ErrorCode::Unavailable, format!("a partial answer was cut off: {what}"))
 }
 
-fn encode_result(result: PartialResult, table_encoding: TableEncoding) -> v1::PartialResult {
+fn encode_result(result: PartialResult) -> v1::PartialResult {
     let result = match result {
         PartialResult::Strings(strings) => {
             kind::Result::Strings(kind::Strings { strings: strings.into_iter().collect() })
@@ -112,10 +107,7 @@ fn encode_result(result: PartialResult, table_encoding: TableEncoding) -> v1::Pa
             SentSums::Trees(trees, known) => kind::Result::Trees(encode_trees(&trees, &known)),
             SentSums::Whole(tree) => kind::Result::Tree(tree.encode().into()),
         },
-        PartialResult::Table(table) => match table_encoding {
-            TableEncoding::ByService => kind::Result::Table(table.into()),
-            TableEncoding::OneColumn => kind::Result::PackedFunctionSums(table_of_0_5::encode_table(table).into()),
-        },
+        PartialResult::Table(table) => kind::Result::Table(table.into()),
         PartialResult::Pprof(pprof) => kind::Result::Pprof(pprof.into()),
         PartialResult::TimeSeries(series) => kind::Result::TimeSeries(kind::TimeSeriesList {
             series: series.into_iter().map(v1::TimeSeries::from).collect(),
@@ -127,8 +119,8 @@ fn encode_result(result: PartialResult, table_encoding: TableEncoding) -> v1::Pa
             kind::Result::Heatmap(kind::Heatmap { groups: groups.into_iter().map(v1::HeatmapDots::from).collect() })
         }
         PartialResult::TimeSpan(span) => kind::Result::TimeSpan(kind::TimeSpan {
-            min_ns: span.map(|span| span.min.0),
-            max_ns: span.map(|span| span.max.0),
+            min_ns: span.map(|span| span.start_ns().0),
+            max_ns: span.map(|span| span.end_ns().0),
         }),
     };
     v1::PartialResult { result: Some(result) }
@@ -149,18 +141,14 @@ fn decode_result(result: v1::PartialResult, asked: Kind) -> Result<PartialResult
         }
         kind::Result::Treetop(top) => {
             let mut sums = SumSet::default();
-            sums.add((&Treetop::try_from(top)?).into());
+            sums.add((&PartialTopK::try_from(top)?).into());
             PartialResult::Sums(Box::new(sums))
         }
         kind::Result::Trees(trees) => {
-            let demand = if let Kind::CallTree(tree) = asked { tree.demand } else { Demand::default() };
+            let demand = if let Kind::CallTree(tree) = asked { tree.demand } else { TopKDemand::default() };
             PartialResult::Sums(Box::new(decode_trees(trees, demand)?))
         }
         kind::Result::Table(table) => PartialResult::Table(table.try_into()?),
-        kind::Result::PackedFunctionSums(bytes) => {
-            let is_by_service = matches!(asked, Kind::Table(table) if table.is_by_service);
-            PartialResult::Table(table_of_0_5::decode_table(bytes.into(), is_by_service)?)
-        }
         kind::Result::Pprof(bytes) => PartialResult::Pprof(bytes.into()),
         kind::Result::TimeSeries(list) => PartialResult::TimeSeries(
             list.series.into_iter().map(PartialTimeSeries::try_from).collect::<Result<_, _>>()?,
@@ -172,7 +160,7 @@ fn decode_result(result: v1::PartialResult, asked: Kind) -> Result<PartialResult
             PartialResult::Heatmap(list.groups.into_iter().map(HeatmapDotGroup::try_from).collect::<Result<_, _>>()?)
         }
         kind::Result::TimeSpan(kind::TimeSpan { min_ns, max_ns }) => PartialResult::TimeSpan(
-            min_ns.zip(max_ns).map(|(min, max)| TimeSpan { min: TimestampNs(min), max: TimestampNs(max) }),
+            min_ns.zip(max_ns).map(|(min, max)| TimeRange::covering(TimestampNs(min), TimestampNs(max))),
         ),
     })
 }

@@ -1,10 +1,11 @@
 //! Converts the records of which processes pushed profiles and when ("coverage") to and from the protobuf messages of `flamelake.query.v1`.
 //! It also converts the filters that select profiled processes.
 
-use flamelake_model::coverage::{Coverage, GroupTotals, PoolMember, ProcessCoverage, PushSummary};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
+use flamelake_model::push_summary::PushSummary;
 use flamelake_model::sender::SenderKind;
 use flamelake_model::{Labels, StatusError};
+use flamelake_query_model::coverage::{Coverage, GroupTotals, PoolMember, ProcessCoverage};
 
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::time_series::Value;
@@ -23,7 +24,9 @@ pub(super) fn encode_sample_labels(labels: &SampleLabelNamesByService) -> Vec<v1
 pub(super) fn decode_sample_labels(services: &[v1::SampleLabels]) -> SampleLabelNamesByService {
     let mut labels = SampleLabelNamesByService::default();
     for service in services {
-        service.names.iter().for_each(|name| labels.insert(&service.service_name, name));
+        for name in &service.names {
+            labels.insert(&service.service_name, name);
+        }
     }
     labels
 }
@@ -128,7 +131,7 @@ impl TryFrom<v1::ProcessCoverage> for ProcessCoverage {
         let member = |member: process_coverage::Member| {
             Some(PoolMember { process: member.process, summary: summary(member.burst?) })
         };
-        let mut members = Vec::from_iter(process.members.into_iter().filter_map(member));
+        let mut members: Vec<_> = process.members.into_iter().filter_map(member).collect();
         PoolMember::sort_and_join(&mut members);
         Ok(Self {
             members,

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use flamelake_model::top_k::{CallTrie, CallTrieHash, Demand, KnownTries, SumSet, TrieSum, WholeSums};
+use flamelake_call_tree::top_k::{CallTrie, CallTrieHash, KnownTries, SumSet, TopKDemand, TrieSum, WholeSums};
 use flamelake_model::varint::{VarintWriter, read_varint, unzigzag};
 use flamelake_model::{FastDivisorForMultiples, StatusError, greatest_common_divisor};
 
@@ -42,21 +42,23 @@ fn encode_tree(tree: &TrieSum, known: &KnownTries) -> v1::TrieValues {
     let unit = FastDivisorForMultiples::new(greatest_common_divisor(tree.self_values()));
     let mut values = Vec::with_capacity(tree.self_values().size_hint().0);
     VarintWriter::append(&mut values, |writer| {
-        tree.self_values().for_each(|value| writer.put_signed(unit.divide_exact(value)));
+        for value in tree.self_values() {
+            writer.put_signed(unit.divide_exact(value));
+        }
     });
     let mut distances = Vec::with_capacity(values.len());
     VarintWriter::append(&mut distances, |writer| {
         let mut previous = 0;
-        tree.ids_of_nodes_with_values().for_each(|node| {
+        for node in tree.ids_of_nodes_with_values() {
             writer.put(u64::from(node - previous));
             previous = node;
-        });
+        }
     });
     v1::TrieValues { trie: Some(trie), node_distances: distances.into(), values: values.into(), unit: unit.value() }
 }
 
 /// Decodes the call trees that another server process has sent. `demand` says which tree nodes were requested from that process.
-pub(super) fn decode_trees(sent: partial_result::Trees, demand: Demand) -> Result<SumSet, StatusError> {
+pub(super) fn decode_trees(sent: partial_result::Trees, demand: TopKDemand) -> Result<SumSet, StatusError> {
     let known = demand.whole.as_ref().map(|whole| Arc::clone(&whole.known)).unwrap_or_default();
     let mut trees = SumSet::new(demand);
     for tree in sent.trees {
@@ -108,12 +110,12 @@ fn read_list<T>(mut bytes: &[u8], mut convert: impl FnMut(u64) -> Option<T>) -> 
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::tree::Tree;
+    use flamelake_call_tree::tree::Tree;
     use prost::Message as _;
 
     use super::*;
 
-    /// The lists of the message as `query.proto` declares them, and as release 0.4.0 reads and writes them.
+    /// The lists of the message as `query.proto` declares them.
     #[derive(Clone, PartialEq, prost::Message)]
     struct Declared {
         #[prost(bytes = "vec", tag = "2")]

@@ -4,27 +4,30 @@ use std::collections::BTreeSet;
 
 use flamelake_api::flamelake::{ingester, query};
 use flamelake_api::roles::{IngesterQuery, WalFlushWatermark};
-use flamelake_api::{QueryAnswerChunkAssembler, TableEncoding, encode_answer_as_chunks};
-use flamelake_model::coverage::{Coverage, GroupTotals, ProcessCoverage, PushSummary};
-use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchResult};
-use flamelake_model::function_series::{
-    AllFunctionsTotalSeries, FunctionRegex, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult,
-    FunctionTimeSeries, TotalOfAllFunctionsAtTime,
+use flamelake_api::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
+use flamelake_call_tree::table::{FunctionTable, PackedRows};
+use flamelake_call_tree::top_k::{
+    CallTrieHash, KnownTries, PartialTopK, PartialTopKNode, SumSet, TopKDemand, TrieSum, WholeSums,
 };
-use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey};
+use flamelake_call_tree::tree::Tree;
+use flamelake_model::function_selector::{FunctionRegex, FunctionSelector};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
-use flamelake_model::query::kind::GoPgoOptions;
-use flamelake_model::query::{
-    ExemplarCandidate, ExemplarKind, Kind, PartialAnswer, PartialResult, PartialTimeSeries, PartialTimeSeriesPoint,
-    Query, QueryStats, SampleFilter, Selection, TimeSpan, kind,
-};
+use flamelake_model::push_summary::PushSummary;
 use flamelake_model::selector::Selector;
 use flamelake_model::sender::SenderKind;
-use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
-use flamelake_model::table::{FunctionTable, PackedRows};
-use flamelake_model::top_k::{CallTrieHash, Demand, KnownTries, SumSet, Treetop, TreetopNode, TrieSum, WholeSums};
-use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs, TimestampNs};
+use flamelake_query_model::coverage::{Coverage, GroupTotals, ProcessCoverage};
+use flamelake_query_model::function_index::{FunctionOccurrence, FunctionSearchResult};
+use flamelake_query_model::function_series::{
+    AllFunctionsTotalSeries, FunctionSeriesPoint, FunctionSeriesResult, FunctionTimeSeries, TotalOfAllFunctionsAtTime,
+};
+use flamelake_query_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey};
+use flamelake_query_model::query::kind::GoPgoOptions;
+use flamelake_query_model::query::{
+    ExemplarCandidate, ExemplarKind, Kind, PartialAnswer, PartialResult, PartialTimeSeries, PartialTimeSeriesPoint,
+    Query, QueryStats, SampleFilter, Selection, kind,
+};
+use flamelake_query_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 use prost::Message as _;
 
@@ -50,7 +53,7 @@ fn filter() -> SampleFilter {
         within: Some(TimeRange::new(TimestampMs(-3), TimestampMs(6)).unwrap()),
         through: Some("f".to_owned()),
         joins_addresses: true,
-        leaf_skips: vec![flamelake_model::function_series::FunctionRegex::new("run.*").unwrap()],
+        leaf_skips: vec![flamelake_model::function_selector::FunctionRegex::new("run.*").unwrap()],
         processes: Some(std::sync::Arc::new(ProcessFilter {
             sample_labels: sample_labels(),
             ranges: [(u64::MAX, vec![(i64::MIN, 4), (9, i64::MAX)])].into(),
@@ -72,7 +75,7 @@ fn coverage() -> Coverage {
         sender: SenderKind::Machine,
         summaries: vec![summary],
         groups,
-        members: vec![flamelake_model::coverage::PoolMember { process: u64::MAX, summary }],
+        members: vec![flamelake_query_model::coverage::PoolMember { process: u64::MAX, summary }],
     }];
     Coverage { cell_ms: 15, new_sample_labels: sample_labels(), has_states: true, processes }
 }
@@ -82,10 +85,10 @@ fn functions(functions: FunctionSelector) -> Query {
         .with_filter(filter())
 }
 
-fn treetop() -> Treetop {
-    let node = |parent, name, value, rest| TreetopNode { parent, name, value, rest };
+fn partial_top_k() -> PartialTopK {
+    let node = |parent, name, value, rest| PartialTopKNode { parent, name, value, rest };
     let nodes = vec![node(0, 0, 0, 30), node(0, 1, 60, 0), node(1, 0, 90, 120), node(0, 0, 30, 0)];
-    Treetop::new(vec!["a".to_owned(), "b".to_owned()], nodes, 30).unwrap()
+    PartialTopK::new(vec!["a".to_owned(), "b".to_owned()], nodes, 30).unwrap()
 }
 
 fn whole_trees() -> WholeSums {
@@ -107,23 +110,31 @@ fn queries() -> Vec<Query> {
         Query::new(selection(), kind::LabelValues { name: "pod".to_owned() }),
         Query::new(selection(), kind::LabelSets { names: vec!["a".to_owned()] }),
         Query::new(selection(), kind::CallTree::default()).with_filter(filter()),
-        Query::new(selection(), kind::CallTree { demand: Demand::for_first_round(5) }).with_filter(filter()),
+        Query::new(selection(), kind::CallTree { demand: TopKDemand::for_first_round(5) }).with_filter(filter()),
         Query::new(
             selection(),
             kind::CallTree {
-                demand: Demand { heaviest: 3, floor: 9, listed: Some(treetop().into()), whole: Some(whole_trees()) },
+                demand: TopKDemand {
+                    heaviest: 3,
+                    floor: 9,
+                    listed: Some(partial_top_k().into()),
+                    whole: Some(whole_trees()),
+                },
             },
         )
         .with_filter(filter()),
-        Query::new(selection(), kind::CallTree { demand: Demand { whole: Some(whole_trees()), ..Demand::default() } })
-            .with_filter(filter()),
+        Query::new(
+            selection(),
+            kind::CallTree { demand: TopKDemand { whole: Some(whole_trees()), ..TopKDemand::default() } },
+        )
+        .with_filter(filter()),
         table_query(false),
         table_query(true),
         Query::new(
             selection(),
             kind::Pprof {
                 go_pgo: Some(GoPgoOptions { keep_locations: 5, aggregate_callees: true }),
-                shown: Some(treetop().into()),
+                shown: Some(partial_top_k().into()),
             },
         ),
         Query::new(selection(), kind::Pprof::default()).with_filter(filter()),
@@ -215,7 +226,7 @@ fn results() -> Vec<PartialResult> {
         PartialResult::Heatmap(vec![dots(true), dots(false)]),
         PartialResult::Coverage(coverage()),
         PartialResult::TimeSpan(None),
-        PartialResult::TimeSpan(Some(TimeSpan { min: TimestampNs(-1), max: TimestampNs(1) })),
+        PartialResult::TimeSpan(Some(TimeRange::covering(TimestampNs(-1), TimestampNs(1)))),
     ]
 }
 
@@ -333,7 +344,7 @@ fn answers_survive_in_pieces() {
     for result in results() {
         let sent = answer(result);
         let mut assembler = QueryAnswerChunkAssembler::new(&table_query(false), 16 << 20);
-        for chunk in encode_answer_as_chunks(sent.clone(), TableEncoding::ByService) {
+        for chunk in encode_answer_as_chunks(sent.clone()) {
             assert!(chunk.encoded_len() < 2 << 20);
             assembler.add_chunk(chunk).unwrap();
         }
@@ -342,47 +353,23 @@ fn answers_survive_in_pieces() {
 }
 
 #[test]
-fn a_treetop_survives() {
-    let sent = query::v1::Treetop::from(&treetop());
-    assert_eq!(Treetop::try_from(sent).unwrap(), treetop());
-}
-
-/// Encodes a query without a stack filter, and drops the field that release 0.5.0 neither sends nor reads.
-fn as_in_0_5(mut asked: Query) -> query::v1::PartialQuery {
-    asked.filter.stacks = None;
-    query::v1::PartialQuery { table: None, ..(&asked).into() }
-}
-
-#[test]
-fn a_table_is_sent_in_the_form_that_its_querier_reads() {
-    use query::v1::partial_result::Result as Sent;
-    let of_all_services = PartialResult::Table(PackedRows::from_iter([("1:ab", [1, 2])]).into());
-    for (is_by_service, table) in [(true, function_table()), (false, of_all_services)] {
-        let query = table_query(is_by_service);
-        let send = |asked: &query::v1::PartialQuery| {
-            let encoding = TableEncoding::accepted_by(Some(asked));
-            let chunk = encode_answer_as_chunks(answer(table.clone()), encoding).next().unwrap();
-            let sent = query::v1::PartialResult::decode(chunk.data.clone()).unwrap();
-            let mut assembler = QueryAnswerChunkAssembler::new(&query, 1 << 20);
-            assembler.add_chunk(chunk).unwrap();
-            assert_eq!(text(&assembler.finish().unwrap()), text(&answer(table.clone())));
-            sent.result.unwrap()
-        };
-        assert!(matches!(send(&(&query).into()), Sent::Table(_)));
-        let Sent::PackedFunctionSums(bytes) = send(&as_in_0_5(query.clone())) else { panic!("not the old form") };
-        let rows = PackedRows::try_from_bytes(bytes.into()).unwrap().unpack();
-        assert_eq!(rows.row(rows.len() - 1).0, if is_by_service { "4:shopgrün" } else { "1:ab" });
-    }
+fn a_partial_top_k_survives() {
+    let sent = query::v1::Treetop::from(&partial_top_k());
+    assert_eq!(PartialTopK::try_from(sent).unwrap(), partial_top_k());
 }
 
 #[test]
 fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
     let mut tree = Tree::default();
-    (0..100).for_each(|at| tree.add(["main", &format!("a_function_with_a_long_name_{at}")], 10 * (at + 1)));
+    for at in 0..100 {
+        tree.add(["main", &format!("a_function_with_a_long_name_{at}")], 10 * (at + 1));
+    }
     let source = TrieSum::from(&tree);
     let asking = |known: KnownTries| {
-        let demand =
-            Demand { whole: Some(WholeSums { known: known.into(), ..whole_trees() }), ..Demand::for_first_round(50) };
+        let demand = TopKDemand {
+            whole: Some(WholeSums { known: known.into(), ..whole_trees() }),
+            ..TopKDemand::for_first_round(50)
+        };
         Query::new(selection(), kind::CallTree { demand }).with_filter(filter())
     };
     let send = |asked: &Query, assembled_for: &Query| {
@@ -391,9 +378,7 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
         let mut trees = SumSet::new(demand);
         let mut assembler = QueryAnswerChunkAssembler::new(assembled_for, 1 << 20);
         trees.add(source.clone());
-        let chunk = encode_answer_as_chunks(answer(PartialResult::Sums(Box::new(trees))), TableEncoding::ByService)
-            .next()
-            .unwrap();
+        let chunk = encode_answer_as_chunks(answer(PartialResult::Sums(Box::new(trees)))).next().unwrap();
         let bytes = chunk.data.len();
         assembler.add_chunk(chunk).unwrap();
         (bytes, assembler.finish().map(|answer| *Box::<SumSet>::try_from(answer.result).unwrap()))
@@ -408,41 +393,42 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
 }
 
 #[test]
-fn release_0_5_reads_a_query_for_a_table_as_the_same_query() {
-    for is_by_service in [false, true] {
-        let mut asked = table_query(is_by_service);
-        let mut sent = as_in_0_5(asked.clone());
-        asked.filter.stacks = None;
-        // That release sends a range of its own making, and means the one in the filter.
-        sent.selection.as_mut().unwrap().start_ms = 7;
-        assert_eq!(format!("{:?}", Query::try_from(sent.clone()).unwrap()), format!("{asked:?}"));
+fn a_query_for_a_table_from_release_0_8_is_read_as_the_same_query() {
+    // Remove in 0.10.0: that release sends a function series before the table, and repeats the range in the filter.
+    use query::v1::partial_query::{FunctionSeries, Kind as Sent};
+    let mut asked = table_query(true);
+    asked.filter.stacks = None;
+    let repeated = SampleFilter { within: Some(asked.selection.range), ..asked.filter.clone() };
+    let series = Sent::FunctionSeries(FunctionSeries { step_ms: 1, ..FunctionSeries::default() });
+    let mut bytes = query::v1::PartialQuery { kind: Some(series), ..Default::default() }.encode_to_vec();
+    bytes.extend(query::v1::PartialQuery::from(&asked.clone().with_filter(repeated)).encode_to_vec());
 
-        let Some(query::v1::partial_query::Kind::FunctionSeries(series)) = &mut sent.kind else { panic!("{sent:?}") };
-        series.packs_sums = false;
-        assert!(Query::try_from(sent).unwrap_err().message.contains("upgrade one minor release at a time"));
-    }
+    let received = Query::try_from(query::v1::PartialQuery::decode(bytes.as_slice()).unwrap()).unwrap();
+    assert_eq!(format!("{received:?}"), format!("{asked:?}"));
 }
 
 #[test]
 fn a_querier_that_wants_all_nodes_and_no_sums_gets_a_plain_tree() {
     let mut tree = Tree::default();
     tree.add(["main", "work"], 3);
-    let mut sums = SumSet::new(Demand::default());
+    let mut sums = SumSet::new(TopKDemand::default());
     sums.add((&tree).into());
-    let chunk = encode_answer_as_chunks(answer(Box::new(sums).into()), TableEncoding::ByService).next().unwrap();
+    let chunk = encode_answer_as_chunks(answer(Box::new(sums).into())).next().unwrap();
     let sent = query::v1::PartialResult::decode(chunk.data).unwrap().result;
     assert!(matches!(sent, Some(query::v1::partial_result::Result::Tree(_))), "{sent:?}");
 }
 
 #[test]
 fn an_answer_counts_only_whole() {
-    let chunks: Vec<_> = encode_answer_as_chunks(answer(results().remove(3)), TableEncoding::ByService).collect();
+    let chunks: Vec<_> = encode_answer_as_chunks(answer(results().remove(3))).collect();
     assert_eq!(chunks.len(), 3);
     for missing in 0..3 {
         let mut assembler = QueryAnswerChunkAssembler::new(&table_query(false), 16 << 20);
         let mut kept = chunks.clone();
         kept.remove(missing);
-        kept.into_iter().for_each(|chunk| assembler.add_chunk(chunk).unwrap());
+        for chunk in kept {
+            assembler.add_chunk(chunk).unwrap();
+        }
         assert_eq!(assembler.finish().unwrap_err().code, ErrorCode::Unavailable);
     }
     let mut small = QueryAnswerChunkAssembler::new(&table_query(false), 2 << 20);

@@ -30,7 +30,7 @@ impl Compactor {
         predicate: &DeletePredicate,
     ) -> Result<Rewritten, ProfileDeletionError> {
         let list_below_fence = |state: &CatalogState| {
-            Vec::from_iter(state.blocks.values().filter(|meta| fence.may_cover_any_rows(&meta.log_ranges)).cloned())
+            state.blocks.values().filter(|meta| fence.may_cover_any_rows(&meta.log_ranges)).cloned().collect::<Vec<_>>()
         };
         let candidates = list_below_fence(&*self.deps.catalog.load(tenant).await?);
         let leaving =
@@ -145,7 +145,7 @@ impl Compactor {
     ) -> Result<Arc<CatalogState>, ProfileDeletionError> {
         // With `compactor.retention-size`, this deletes the blocks that earlier steps have replaced. A delete goes on even if no room is
         // left, because it frees space, and needs only one block's worth at a time.
-        let _room = self.claim_room(source.bytes).await?;
+        let _room = self.reserve_space(source.bytes).await?;
         let (rest, removed) = self.write_rest(tenant, folder, state, source, predicate).await?;
         // Store the counts of removed rows before the commit. In the opposite order, a crash in between would leave these rows out of the
         // delete's final report.
@@ -153,7 +153,7 @@ impl Compactor {
         let outcome = self
             .deps
             .catalog
-            .replace_blocks(tenant, &[source.ulid], Vec::from_iter(rest), RemovalReason::Deleted)
+            .replace_blocks(tenant, &[source.ulid], rest.into_iter().collect::<Vec<_>>(), RemovalReason::Deleted)
             .await?;
         let RemovedRows { block, profiles, samples, bytes, .. } = removed;
         match outcome {

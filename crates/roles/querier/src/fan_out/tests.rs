@@ -6,14 +6,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use async_trait::async_trait;
 use flamelake_api::roles::{
     ClusterMemberClient, IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, QueryIngesterLocator,
-    StandaloneIngester, StoreGatewayQuery, TenantAllowance,
+    StandaloneIngester, StoreGatewayQuery, TenantReadLimits,
 };
 use flamelake_catalog::{CatalogState, Ulid};
-use flamelake_model::function_index::{FUNCTION_SEARCH_MATCHES_MAX, FunctionOccurrence, FunctionSearchResult};
-use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::query::{PartialResult, QueryStats, Selection, TimeSpan, kind};
+use flamelake_model::function_selector::FunctionRegex;
 use flamelake_model::selector::Selector;
 use flamelake_model::{TimeRange, TimestampMs, TimestampNs};
+use flamelake_query_model::function_index::{FUNCTION_SEARCH_MATCHES_MAX, FunctionOccurrence, FunctionSearchResult};
+use flamelake_query_model::query::{PartialResult, QueryStats, Selection, kind};
 use flamelake_runtime::clock::SystemClock;
 use parking_lot::Mutex;
 use prometheus::Registry;
@@ -147,10 +147,10 @@ fn query(selector: &str, start: i64, end: i64) -> Query {
     )
 }
 
-fn allow(tenants: &str) -> Allowance {
-    let without_limits = |tenant| TenantAllowance { tenant, samples_max: 0, oldest: None };
+fn allow(tenants: &str) -> ExecutionLimits {
+    let without_limits = |tenant| TenantReadLimits { tenant, samples_max: 0, oldest: None };
     let tenants = TenantId::parse_list(tenants).unwrap().into_iter().map(without_limits).collect();
-    Allowance { tenants, ..Allowance::default() }
+    ExecutionLimits { tenants, ..ExecutionLimits::default() }
 }
 
 fn everything() -> Query {
@@ -218,7 +218,7 @@ async fn store_gateways_read_the_blocks_that_no_ingester_has_answered_for() {
     let gateways = FakeSource::steady("block");
     let seen = CachedCatalog { known: Arc::clone(&catalog), newest: Arc::clone(&catalog) };
     ask_on(seen, "t", &FakeSource::steady("head"), &gateways, &everything()).await.unwrap();
-    let asked = BTreeSet::from_iter(gateways.asked());
+    let asked: BTreeSet<_> = gateways.asked().into_iter().collect();
     assert_eq!(asked, [format!("t {},{}", ulid(1), ulid(2)), format!("t {}", ulid(4))].into());
 }
 
@@ -435,7 +435,7 @@ struct Head;
 impl IngesterQueryApi for Head {
     async fn query(&self, _request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let at = TimestampNs(2_000_000_000);
-        let result = PartialResult::TimeSpan(Some(TimeSpan { min: at, max: at }));
+        let result = PartialResult::TimeSpan(Some(TimeRange::covering(at, at)));
         Ok(PartialAnswer { result, stats: QueryStats::default() })
     }
 
@@ -473,7 +473,7 @@ async fn the_catalog_knows_how_old_blocks_are() {
             .await
             .unwrap();
         let PartialResult::TimeSpan(Some(span)) = answer.result else { panic!("{answer:?}") };
-        assert_eq!((span.min.0, span.max.0), (expected, 2_000_000_000), "{since}");
+        assert_eq!((span.start_ns().0, span.end().0), (expected, 2_000), "{since}");
     }
     assert!(gateways.asked().is_empty(), "no store-gateway is asked");
 }
@@ -487,9 +487,9 @@ impl Services {
         let at = TimestampNs(0);
         let place = FunctionOccurrence { profile_types: no_files.clone(), files: no_files, first: at, last: at };
         let mut index = FunctionSearchResult::new(10);
-        self.0
-            .clone()
-            .for_each(|service| index.record_function_in_service("main", &service.to_string(), place.clone()));
+        for service in self.0.clone() {
+            index.record_function_in_service("main", &service.to_string(), place.clone());
+        }
         PartialAnswer { result: PartialResult::Functions(index), stats: QueryStats::default() }
     }
 }

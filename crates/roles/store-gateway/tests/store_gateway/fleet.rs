@@ -5,27 +5,28 @@ use std::sync::Arc;
 
 use flamelake_api::flamelake::query::v1;
 use flamelake_api::roles::{Budget, StoreGatewayApi as _, StoreGatewayQuery};
-use flamelake_api::{QueryAnswerChunkAssembler, TableEncoding, encode_answer_as_chunks};
+use flamelake_api::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
+use flamelake_call_tree::flamegraph::FlameGraph;
+use flamelake_call_tree::table::FunctionTable;
+use flamelake_call_tree::top_k::{
+    CallTrie, HeaviestCallTreeNodes, HeaviestNodesSearch as _, KnownTries, SumSet, TopKDemand, TopKSearchOutcome,
+    WholeSums,
+};
+use flamelake_call_tree::tree::Tree;
 use flamelake_config::ByteSize;
-use flamelake_model::flamegraph::FlameGraph;
-use flamelake_model::function_series::{FunctionRegex, FunctionSelector};
+use flamelake_model::function_selector::{FunctionRegex, FunctionSelector};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService, fingerprint_process};
-use flamelake_model::query::{FunctionSeriesQuery, PartialResult, Query, SampleFilter, Selection, kind};
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
-use flamelake_model::stack_filter::StackFilter;
-use flamelake_model::table::FunctionTable;
-use flamelake_model::top_k::{
-    CallTrie, Demand, HeaviestCallTreeNodes, HeaviestNodesSearch as _, KnownTries, SumSet, TopKSearchOutcome, WholeSums,
-};
-use flamelake_model::tree::Tree;
 use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_query_engine::{PartialAnswerMerger, execute_query};
+use flamelake_query_model::query::{FunctionSeriesQuery, PartialResult, Query, SampleFilter, Selection, kind};
+use flamelake_query_model::stack_filter::StackFilter;
 use flamelake_runtime::memory::MemoryPressure;
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps};
@@ -68,11 +69,11 @@ fn partition(service: usize, hour: usize, stacks: usize) -> InMemoryPartition {
         format!("main;lib.f{};s{service}.f{};s{service}.g{stack};lib.a;lib.b 1\n", stack % 3, stack % 17)
     };
     let frame =
-        ProfileFrameBuilder::cpu(&service_name).folded_stacks(&String::from_iter((0..stacks).map(line))).build();
+        ProfileFrameBuilder::cpu(&service_name).folded_stacks(&(0..stacks).map(line).collect::<String>()).build();
     let mut table = SymbolTable::new();
     let mut ids = Vec::new();
     table.intern_profile_symbols(&frame, &mut ids);
-    let mut ids = Vec::from_iter(frame.sample_stacks.iter().map(|stack| ids[*stack as usize]));
+    let mut ids: Vec<_> = frame.sample_stacks.iter().map(|stack| ids[*stack as usize]).collect();
     ids.sort_unstable();
     let series = |pod: usize| {
         let mut rows = ProfilesOfOneSeries { labels: labels(service, pod), ..ProfilesOfOneSeries::default() };
@@ -111,7 +112,7 @@ impl World {
         let bucket =
             Bucket::from_store(Arc::new(InMemory::new()), RetryPolicy::single_attempt(), BucketDependencies::default());
         let tenant = TenantId::anonymous();
-        let mut services = Vec::from_iter(0..fleet.services);
+        let mut services: Vec<_> = (0..fleet.services).collect();
         services.sort_by_key(ToString::to_string);
         let mut blocks = Vec::new();
         for hour in 0..fleet.blocks {
@@ -165,7 +166,7 @@ impl World {
             memory: QueryMemoryAccount::default(),
         };
         let mut assembler = QueryAnswerChunkAssembler::new(query, usize::MAX);
-        for chunk in encode_answer_as_chunks(self.gateway.query(request).await.unwrap(), TableEncoding::ByService) {
+        for chunk in encode_answer_as_chunks(self.gateway.query(request).await.unwrap()) {
             self.bytes_sent += chunk.data.len();
             assembler.add_chunk(chunk).unwrap();
         }
@@ -184,7 +185,7 @@ impl World {
     async fn check_flame_graph(&mut self, selection: &Selection, filter: &SampleFilter) {
         let whole = Query::new(selection.clone(), kind::CallTree::default()).with_filter(filter.clone());
         let expected = Tree::try_from(self.query_without_cache(&whole).await).unwrap();
-        let mut demand = Demand::for_first_round(MAX_NODES);
+        let mut demand = TopKDemand::for_first_round(MAX_NODES);
         for _ in 0..3 {
             let known = Arc::new(KnownTries::from_tries(self.known_tries.clone()));
             demand.whole = Some(WholeSums { bytes_max: self.fleet.offer_bytes, known });
@@ -397,8 +398,8 @@ async fn no_query_gets_the_sums_of_another() {
             let table =
                 Query::new(selection.clone(), kind::Table { is_by_service: false, functions: FunctionSelector::All })
                     .with_filter(filter.clone());
-            let names =
-                Vec::from_iter(["lib.a", "s1.f1"].map(str::to_owned).into_iter().take(random.random_range(0..3)));
+            let names: Vec<_> =
+                ["lib.a", "s1.f1"].map(str::to_owned).into_iter().take(random.random_range(0..3)).collect();
             let totals = by_service(selection, filter, FunctionSelector::Names(names.into_iter().collect()));
             for query in [table, Query::from(totals.with_one_step_covering_range())] {
                 let expected = format!("{:?}", world.query_without_cache(&query).await);

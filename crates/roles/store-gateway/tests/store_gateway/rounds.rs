@@ -11,19 +11,19 @@ use flamelake_block::meta::Ulid;
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::{BlockReader, READ_AHEAD_BYTES_MAX};
 use flamelake_block::writer::{BlockProvenance, BlockWriter, FinishedBlock, block_folder};
+use flamelake_call_tree::tree::Tree;
 use flamelake_config::ByteSize;
-use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::heatmap::HeatmapDotKind;
-use flamelake_model::query::{
-    ExemplarKind, HeatmapQuery, Kind, PartialAnswer, PartialResult, Query, SampleFilter, Selection, kind,
-};
+use flamelake_model::function_selector::FunctionRegex;
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
-use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_query_engine::{BlockReadPlan, execute_query};
+use flamelake_query_model::heatmap::HeatmapDotKind;
+use flamelake_query_model::query::{
+    ExemplarKind, HeatmapQuery, Kind, PartialAnswer, PartialResult, Query, SampleFilter, Selection, kind,
+};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_runtime::memory::MemoryPressure;
 use flamelake_runtime::query_memory::QueryMemoryAccount;
@@ -100,7 +100,9 @@ fn block(number: u64, shape: Shape, has_rollups: bool) -> FinishedBlock {
     if has_rollups {
         writer = writer.with_rollups().unwrap();
     }
-    (0..shape.services).for_each(|service| writer.write_partition(partition(service, shape)).unwrap());
+    for service in 0..shape.services {
+        writer.write_partition(partition(service, shape)).unwrap();
+    }
     let log_ranges = Vec::new();
     let sources = Vec::new();
     writer.finish(BlockProvenance { ulid, tenant: TenantId::anonymous(), level: 1, log_ranges, sources }).unwrap()
@@ -466,9 +468,9 @@ async fn with_little_memory_left_fewer_blocks_are_read_at_once() {
     let world = World::new(&[1, 2, 3, 4].map(|number| block(number, SMALL, true))).await;
     let (_, query) = queries((0, 360)).into_iter().find(|(_, query)| matches!(query.kind, Kind::CallTree(_))).unwrap();
     let (whole, at_once) = world.run_query(&world.gateway(StoreGatewayConfig::default()), &query).await;
-    for (used_mib, turns) in [(50, 1), (130, 2), (190, 4), (250, 4)] {
+    for (used_mib, permits) in [(50, 1), (130, 2), (190, 4), (250, 4)] {
         let memory = MemoryPressure::with_limit_and_usage_probe(200 << 20, move || Some(used_mib << 20));
         let (answer, cost) = world.run_query(&world.gateway_with(StoreGatewayConfig::default(), memory), &query).await;
-        assert_eq!((stacks(&answer), cost.rounds), (stacks(&whole), turns * at_once.rounds), "{used_mib} MiB used");
+        assert_eq!((stacks(&answer), cost.rounds), (stacks(&whole), permits * at_once.rounds), "{used_mib} MiB used");
     }
 }

@@ -30,7 +30,7 @@ impl Run<'_> {
         report.note(format!("restoring the snapshot of {}", format_timestamp(chosen.at_ms)));
         let manifests = &self.history.manifests;
         let newest = manifests.iter().rfind(|manifest| manifest.installation == chosen.installation).unwrap_or(chosen);
-        let wanted = self.rewind_directory(chosen, newest).await?;
+        let wanted = self.roll_back_directory(chosen, newest).await?;
         ensure!(
             !chosen.tenants.is_empty() || !wanted.documents.is_empty(),
             "there is nothing to restore, because the backup has no tenants: check that the --backup.* flags point to your backup"
@@ -101,7 +101,7 @@ impl Run<'_> {
             Some(at_ms) => {
                 let date_of =
                     |manifest: &Manifest| SnapshotTime { at_ms: manifest.at_ms, is_misdated: manifest.is_misdated };
-                let dates = Vec::from_iter(manifests.iter().map(date_of));
+                let dates: Vec<_> = manifests.iter().map(date_of).collect();
                 &manifests[select(&dates, at_ms).with_context(|| describe_too_early(at_ms, manifests[0].at_ms))?]
             }
             None => {
@@ -109,7 +109,7 @@ impl Run<'_> {
                 let is_early_enough = |manifest: &&Manifest| {
                     undo.deletes.iter().all(|id| !manifest.is_misdated && manifest.at_ms < id.timestamp_ms() as i64)
                 };
-                let early = Vec::from_iter(manifests.iter().filter(is_early_enough));
+                let early: Vec<_> = manifests.iter().filter(is_early_enough).collect();
                 let with_tenants = early.iter().rfind(|manifest| find_missing(manifest).is_none());
                 *with_tenants
                     .or(early.last())

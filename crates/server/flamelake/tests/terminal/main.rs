@@ -47,8 +47,8 @@ impl Server {
             .spawn()
             .unwrap();
         let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
-        let greeting = lines.next().unwrap().unwrap();
-        let url = greeting.split_whitespace().find(|word| word.contains("://")).unwrap().to_owned();
+        let banner = lines.next().unwrap().unwrap();
+        let url = banner.split_whitespace().find(|word| word.contains("://")).unwrap().to_owned();
         Self { process, url }
     }
 
@@ -315,7 +315,7 @@ fn answers_are_about_what_was_asked() {
     let (_, said) = failure(&server, &["query", "go-pgo", "-o", file.to_str().unwrap()]);
     assert!(!said.contains("--type"), "the CPU profile is found without its type: {said}");
 
-    let (code, said) = failure(&server, &["admin", "delete", "create", "--selector", "{}"]);
+    let (code, said) = failure(&server, &["admin", "delete", "create", "--query", "{}"]);
     assert!(code == Some(1) && said.contains("--yes"), "{said}");
     assert!(server.run(&["query", "labels", "service_name"]).contains("shop"));
     server.stop();

@@ -1,6 +1,6 @@
 //! Tests what is stored and posted of incidents. `scripts/real/incidents-test.py` tests the whole job with real recordings.
 
-use flamelake_query_api::StoredFindings as _;
+use flamelake_overview::StoredFindings as _;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
@@ -58,16 +58,16 @@ async fn an_incident_is_listed_and_resolved_but_wakes_nobody_who_has_not_asked()
     let job = Job::start("", false).await;
     job.run(2, &[("cart", "loop")]).await;
     assert_eq!(job.list_states().await, [FindingState::Open]);
-    let marks = job.findings.read_marks(&job.world.tenant).await.unwrap().unwrap().marks;
-    assert_eq!((marks.len(), &*marks[0].kind, &*marks[0].function), (1, "rise", "loop"));
+    let badges = job.findings.read_badges(&job.world.tenant).await.unwrap().unwrap().badges;
+    assert_eq!((badges.len(), &*badges[0].kind, &*badges[0].function), (1, "rise", "loop"));
     let gauge = job.findings.deps.registry.gather().into_iter().find(|it| it.name() == "flamelake_findings_open");
     assert!(gauge.is_none() && job.receiver.list_messages().is_empty());
 
     job.run(1, &[]).await;
     assert_eq!(job.list_states().await, [FindingState::Resolved]);
-    assert_eq!(job.findings.read_marks(&job.world.tenant).await.unwrap().unwrap().marks, []);
+    assert_eq!(job.findings.read_badges(&job.world.tenant).await.unwrap().unwrap().badges, []);
     job.world.clock.advance(Duration::from_secs(3600));
-    assert_eq!(job.findings.read_marks(&job.world.tenant).await.unwrap(), None);
+    assert_eq!(job.findings.read_badges(&job.world.tenant).await.unwrap(), None);
 }
 
 #[tokio::test]
@@ -102,16 +102,16 @@ async fn an_alert_ends_ten_minutes_after_its_incident_or_at_a_dismissal() {
     job.run(5, &[("mail", "send")]).await;
     job.run(1, &[("cart", "loop"), ("mail", "send")]).await;
     job.run(15, &[]).await;
-    let mut ends =
-        Vec::from_iter(job.receiver.list_alerts().iter().map(|alert| alert["endsAt"].as_str().unwrap().to_owned()));
+    let mut ends: Vec<_> =
+        job.receiver.list_alerts().iter().map(|alert| alert["endsAt"].as_str().unwrap().to_owned()).collect();
     ends.sort();
     assert_eq!(ends, ["2027-01-15T08:02:00Z", "2027-01-15T08:18:00Z"]);
 }
 
 #[tokio::test]
 async fn an_incident_in_200_services_sends_few_messages_and_one_alert_each() {
-    let names = Vec::from_iter((0..200).map(|number| format!("s{number:03}")));
-    let faults = Vec::from_iter(names.iter().map(|name| (name.as_str(), "wait")));
+    let names: Vec<_> = (0..200).map(|number| format!("s{number:03}")).collect();
+    let faults: Vec<_> = names.iter().map(|name| (name.as_str(), "wait")).collect();
     for path in ["", ALERTS] {
         let job = Job::start(path, true).await;
         job.run(1, &faults[..150]).await;
@@ -151,7 +151,7 @@ async fn a_regression_that_explains_an_incident_takes_its_place_and_is_not_told_
     assert_eq!((listed.len(), listed[0].kind, &listed[0].replaces), (1, FindingKind::Regression, &vec![incident.id]));
     assert_eq!(job.receiver.list_messages().len(), 1);
 
-    // The slower check sees the end later. Only if it still sees the cost hours after that is the regression news.
+    // The slower check sees the end later. Only if it still sees the cost hours after that is the regression sent.
     job.run(30, &[]).await;
     for (minutes, lines) in [(120, 2), (1, 3)] {
         job.world.store(&job.findings, &[found(FindingKind::Regression, "cart", "loop", job.findings.now_ms())]).await;
@@ -168,7 +168,7 @@ async fn a_failed_check_resolves_nothing_and_a_delete_removes_the_names() {
     job.run(300, &[]).await;
     job.findings.watch_tenant(&job.world.tenant).await.unwrap();
     assert_eq!(job.list_states().await, [FindingState::Open]);
-    assert_eq!(job.findings.read_marks(&job.world.tenant).await.unwrap().unwrap().notes.len(), 1);
+    assert_eq!(job.findings.read_badges(&job.world.tenant).await.unwrap().unwrap().notes.len(), 1);
 
     // This check has read the profiles before the delete, and ends after it.
     let World { finder, tenant, .. } = &job.world;
@@ -196,18 +196,6 @@ async fn a_calm_tenant_is_written_once_and_an_idle_one_is_not_searched() {
     job.world.querier.claims_profiles.store(false, Ordering::Relaxed);
     job.run_in(&[], 60, &[]).await;
     assert_eq!(job.world.finder.searches.load(Ordering::Relaxed), 30);
-}
-
-#[tokio::test]
-async fn the_field_that_the_previous_release_reads_has_only_kinds_that_it_knows() {
-    let job = Job::start("", true).await;
-    job.world.store(&job.findings, &[found(FindingKind::Leak, "mail", "keep", NOW_MS)]).await;
-    job.run(1, &[("cart", "loop")]).await;
-    let stored = serde_json::to_value(job.findings.store.load(&job.world.tenant).await.unwrap().into_stored()).unwrap();
-    let list_kinds =
-        |field: &str| Vec::from_iter(stored[field].as_array().unwrap().iter().map(|it| &it["finding"]["kind"]));
-    assert_eq!(list_kinds("findings"), ["leak"]);
-    assert_eq!(list_kinds("incidents"), ["incident"]);
 }
 
 #[tokio::test]
@@ -275,7 +263,7 @@ async fn the_silences_of_a_tenant_that_sends_nothing_are_marked_as_one_stall() {
         job.world.finder.is_stalled.store(is_stalled, Ordering::Relaxed);
         job.run_in(&["shop"], 1, &[("cart", ""), ("search", ""), ("pay", "main.spin")]).await;
         let list = job.findings.list_findings(&job.world.tenant, EVERYTHING).await.unwrap();
-        let kinds = Vec::from_iter(list.notes.into_iter().map(|note| note.kind)).concat();
+        let kinds = list.notes.into_iter().map(|note| note.kind).collect::<Vec<_>>().concat();
         (list.findings.iter().filter(|it| it.is_part_of_stall).count(), kinds)
     };
     assert_eq!(list(true).await, (2, "all_silent".to_owned()));

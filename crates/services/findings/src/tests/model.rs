@@ -41,7 +41,7 @@ struct Known {
     ends: Option<i64>,
     dismissed_until: i64,
     is_open_in_chat: bool,
-    is_worse_than_told: bool,
+    is_worse_than_notified: bool,
 }
 
 struct Story {
@@ -99,18 +99,22 @@ impl Case {
     }
 
     fn to_fault(&self, minute: i64) -> Option<Fault> {
-        let Fault { finding, clues } = incident(self.service, self.function, to_ms(self.since?), to_ms(minute));
+        let Fault { finding, detector_state } =
+            incident(self.service, self.function, to_ms(self.since?), to_ms(minute));
         let id =
             if self.kind.is_incident() { String::new() } else { finding_id(self.kind, self.service, self.function) };
         let amount = 4_f64.powi(self.level);
-        Some(Fault { finding: Finding { id, kind: self.kind, trouble: self.trouble, amount, ..finding }, clues })
+        Some(Fault {
+            finding: Finding { id, kind: self.kind, trouble: self.trouble, amount, ..finding },
+            detector_state,
+        })
     }
 
     fn learn_truth(&mut self, minute: i64, is_service_dismissed: bool) {
         if self.since.is_some() {
             let known = self.known.get_or_insert(Known { level: self.level, ..Known::default() });
             if known.level < self.level {
-                known.is_worse_than_told = true;
+                known.is_worse_than_notified = true;
                 known.dismissed_until = 0;
             }
             known.level = self.level;
@@ -200,7 +204,9 @@ impl Story {
             }
             (7, _) => {
                 querier.store.erase(tenant, &delete_from(&self.minute.to_string(), service)).await.unwrap();
-                self.cases.iter_mut().filter(|case| case.service == service).for_each(|case| case.known = None);
+                for case in self.cases.iter_mut().filter(|case| case.service == service) {
+                    case.known = None;
+                }
                 self.erased.extend(listed.into_iter().map(|finding| finding.id));
             }
             (8..10, _) => querier.store.erase(tenant, &delete_from(&self.minute.to_string(), "other")).await.unwrap(),
@@ -243,17 +249,17 @@ impl Story {
             let Some(known) = &mut case.known else { continue };
             let start = match known.is_open_in_chat {
                 false if is_active => "•",
-                true if is_active && known.is_worse_than_told => "• Much worse:",
+                true if is_active && known.is_worse_than_notified => "• Much worse:",
                 true if known.ends.is_some_and(|ends| ends <= self.minute) => "✓ Resolved, recovered:",
                 _ => continue,
             };
             known.is_open_in_chat = is_active;
-            known.is_worse_than_told = false;
+            known.is_worse_than_notified = false;
             expected.push(format!("{start} {name}"));
         }
         let messages = chat.list_messages();
         chat.received.lock().bodies.clear();
-        let mut lines = Vec::from_iter(messages.concat().lines().filter_map(cut_figures));
+        let mut lines: Vec<_> = messages.concat().lines().filter_map(cut_figures).collect();
         lines.sort();
         expected.sort();
         assert_eq!(lines, expected, "minute {}: {:?}", self.minute, self.cases);
@@ -263,13 +269,13 @@ impl Story {
 
     fn compare_alerts(&mut self) {
         let is_active = |case: &&Case| case.is_active(self.minute, self.minute < self.dismissed_until[case.service]);
-        let mut expected = Vec::from_iter(self.cases.iter().filter(is_active).map(Case::name));
+        let mut expected: Vec<_> = self.cases.iter().filter(is_active).map(Case::name).collect();
         expected.sort();
         for ((replica, is_up), alerts) in self.receivers[1..].iter().zip(&mut self.alerts) {
             for alert in replica.list_alerts() {
                 let [id, row, end] = [&alert["labels"]["finding"], &alert["annotations"]["summary"], &alert["endsAt"]]
                     .map(|it| it.as_str().unwrap());
-                let ends_ms = chrono::DateTime::parse_from_rfc3339(end).unwrap().timestamp_millis();
+                let ends_ms = flamelake_wire::moment::parse_rfc_3339(end).unwrap();
                 alerts.insert(id.to_owned(), (cut_figures(row).unwrap(), ends_ms));
             }
             replica.received.lock().bodies.clear();
@@ -279,7 +285,7 @@ impl Story {
                 is_renewed(ends_ms) || ends_ms > to_ms(self.minute) && !self.may_only_expire.contains(id)
             };
             let firing = alerts.iter().filter(|(id, (_, ends_ms))| is_firing(id, *ends_ms));
-            let mut firing = Vec::from_iter(firing.map(|(_, (row, _))| row.clone()));
+            let mut firing: Vec<_> = firing.map(|(_, (row, _))| row.clone()).collect();
             firing.sort();
             assert!(
                 !is_up || firing == expected,

@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use arrow_array::types::Int64Type;
-use flamelake_model::coverage::PushSummary;
+use flamelake_model::push_summary::PushSummary;
 use flamelake_model::rows::SampleBatch;
 use flamelake_model::{DAY_MS, TimestampMs, TimestampNs, label_name};
 
@@ -116,7 +116,9 @@ impl BlockReader {
         let own = all.series().find(|first| type_of(*first) == type_of(series));
         let mut rollups = own.map(|own| all.cover(own, from.0, to.0).rollups).unwrap_or_default();
         rollups.sort_by_key(|rollup| (rollup.samples().start, rollup.samples().end));
-        rollups.iter_mut().for_each(|rollup| rollup.time_ns = rollup.time_ns.max(partition.min_time_ns));
+        for rollup in &mut rollups {
+            rollup.time_ns = rollup.time_ns.max(partition.min_time_ns);
+        }
         let gaps = range.gaps(partition, i64::from(partition.tables.service_step_s) * 1000);
         Ok((
             rollups.into_iter().map(|rollup| (series, rollup)).collect(),

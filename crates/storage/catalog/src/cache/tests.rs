@@ -102,7 +102,9 @@ fn a_scan_leaves_the_tenants_in_use_and_a_new_set_replaces_them() {
 fn idle_tenants_give_way_to_any_newcomer() {
     let mut cache = cache_of_tenants(10);
     visit(&mut cache, 0..10);
-    (10..20).for_each(|number| cache.put(&tenant(number), confirmed(state(1, 1), 2 * IDLE)));
+    for number in 10..20 {
+        cache.put(&tenant(number), confirmed(state(1, 1), 2 * IDLE));
+    }
     assert!((10..20).all(|number| cache.get(&tenant(number)).is_some()));
 }
 
@@ -147,9 +149,9 @@ fn an_unstored_repair_is_never_evidence() {
 }
 
 #[test]
-fn traces_are_limited_too() {
+fn ghosts_are_limited_too() {
     let mut cache = cache_of_bytes(1 << 20);
     visit(&mut cache, 0..5000);
-    let traces = (0..5000).filter(|number| cache.traces.get(&tenant(*number)).is_some()).count();
-    assert!((400..700).contains(&traces), "{traces}");
+    let ghosts = (0..5000).filter(|number| cache.ghosts.get(&tenant(*number)).is_some()).count();
+    assert!((400..700).contains(&ghosts), "{ghosts}");
 }

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use flamelake_model::coverage::{GroupTotals, PoolMember, ProcessCoverage, PushSummary, append_or_merge_push};
+use flamelake_model::push_summary::PushSummary;
+use flamelake_query_model::coverage::{GroupTotals, PoolMember, ProcessCoverage, append_or_merge_push};
 
 use super::machine_pool::MachinePool;
 use super::processes::Processes;
@@ -90,7 +91,9 @@ impl Totals {
         self.runs.sort_by_key(|(process, _)| *process);
         for runs in self.runs.chunk_by(|one, next| one.0 == next.0) {
             pieces.clear();
-            runs.iter().for_each(|(_, run)| pieces.extend_from_slice(&self.pieces[run.clone()]));
+            for (_, run) in runs {
+                pieces.extend_from_slice(&self.pieces[run.clone()]);
+            }
             let (summaries, sums) = summarise(&pieces, self.cell_ms);
             finish(runs[0].0, summaries, sums, Vec::new());
         }
@@ -120,8 +123,8 @@ type Sum = (u32, u32, i64);
 /// Returns the summaries of one process, and the total of each of its pieces.
 fn summarise(pieces: &[Piece], cell_ms: i64) -> (Vec<PushSummary>, Vec<Sum>) {
     // If two pieces begin together, the one that counts the push comes first.
-    let mut order =
-        Vec::from_iter((0_u32..).zip(pieces).map(|(at, it)| (it.summary.first_ms, it.summary.pushes == 0, at)));
+    let mut order: Vec<_> =
+        (0_u32..).zip(pieces).map(|(at, it)| (it.summary.first_ms, it.summary.pushes == 0, at)).collect();
     order.sort_by_key(|(first_ms, is_uncounted, _)| (*first_ms, *is_uncounted));
     let mut summaries = Vec::with_capacity(pieces.iter().filter(|piece| piece.summary.pushes > 0).count());
     let mut sums = Vec::with_capacity(pieces.len());
@@ -144,7 +147,7 @@ fn split_by_group(mut sums: Vec<Sum>, groups: &Groups<'_>) -> Vec<GroupTotals> {
         group: groups.values_of(own[0].0).clone(),
         sums: own.chunk_by(|one, next| one.1 == next.1).map(add_up).collect(),
     };
-    let mut totals = Vec::from_iter(sums.chunk_by(|one, next| one.0 == next.0).map(to_totals));
+    let mut totals: Vec<_> = sums.chunk_by(|one, next| one.0 == next.0).map(to_totals).collect();
     totals.sort_by(|left, right| left.group.cmp(&right.group));
     totals
 }

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::query::{QueryStats, SampleFilter};
-use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_pprof::{FunctionToIntern, PprofBuilder};
+use flamelake_query_model::query::{QueryStats, SampleFilter};
+use flamelake_query_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use flamelake_runtime::yield_to_other_tasks;
-use flamelake_symbols::{FilteredCallTree, SymbolDetailLevel, SymbolSource as _};
+use flamelake_stack_filtering::FilteredCallTree;
+use flamelake_symbols::{SymbolDetailLevel, SymbolSource as _};
 
 use super::{SymbolTranslator, slot};
 use crate::call_site::CallSite;
@@ -58,9 +59,9 @@ impl FilteredExport<'_> {
                         add_names(&tree, stack, &mut of_names, builder, &mut path);
                     } else {
                         kept_locations(stack, &mut path);
-                        path.iter_mut().for_each(|at| {
-                            *at = translator.location_with(*at, || matcher.lines_kept_by_filter(*at), builder)
-                        });
+                        for at in &mut path {
+                            *at = translator.location_with(*at, || matcher.lines_kept_by_filter(*at), builder);
+                        }
                     }
                     path.extend(&marks);
                     builder.add_sample(&path, sum);

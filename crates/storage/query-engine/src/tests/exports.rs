@@ -1,10 +1,12 @@
 //! Tests that the optimised export paths give the same pprof profile as merging all samples first.
 
-use flamelake_model::query::kind;
-use flamelake_model::top_k::{Demand, HeaviestCallTreeNodes, HeaviestNodesSearch as _, SumSet, TopKSearchOutcome};
+use flamelake_call_tree::top_k::{
+    HeaviestCallTreeNodes, HeaviestNodesSearch as _, SumSet, TopKDemand, TopKSearchOutcome,
+};
 use flamelake_pprof::{
     FlameGraphCutoff, PprofBuilder, PprofMetadata, UnsymbolisedLocationPolicy, try_append_pprof_metadata,
 };
+use flamelake_query_model::query::kind;
 
 use super::*;
 
@@ -53,16 +55,20 @@ fn export(source: &[TestProfile], filter: &SampleFilter, top_k: Option<&Heaviest
 
 fn sum(parts: impl Iterator<Item = Vec<u8>>) -> PprofBuilder {
     let mut builder = PprofBuilder::new();
-    parts.for_each(|part| builder.merge_encoded(&part).unwrap());
+    for part in parts {
+        builder.merge_encoded(&part).unwrap();
+    }
     builder
 }
 
 fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) -> HeaviestCallTreeNodes<1> {
-    let demand = Demand::for_first_round(max_nodes);
+    let demand = TopKDemand::for_first_round(max_nodes);
     let query =
         Query::new(selection("{}", 0, 1000), kind::CallTree { demand: demand.clone() }).with_filter(filter.clone());
     let mut merger = PartialAnswerMerger::new(&query, u64::MAX);
-    sources.iter().for_each(|source| merger.add(ask(source, &query)).unwrap());
+    for source in sources {
+        merger.add(ask(source, &query)).unwrap();
+    }
     match HeaviestCallTreeNodes::search_server_results(
         [*Box::<SumSet>::try_from(merger.finish().unwrap().result).unwrap()],
         max_nodes,
@@ -82,7 +88,7 @@ fn expected(top_k: &HeaviestCallTreeNodes<1>) -> FlameGraphCutoff {
 }
 
 proptest! {
-    /// The first `old` sources ignore the list of kept call paths, as cluster members that run an earlier release do.
+    /// The first `old` sources ignore the list of kept call paths, which the protocol allows.
     #[test]
     fn stacks_that_sources_have_cut_give_the_truncated_profile(
         stacks in any_stacks(1..4_i64), max_nodes in 1..30_usize, old in 0..3_usize, has_site in any::<bool>(),

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use flamelake_model::function_series::FunctionSelector;
-use flamelake_model::query::{FunctionSeriesResult, kind};
-use flamelake_model::stack_filter::StackFilter;
-use flamelake_model::table::{FunctionTable, PackedRows};
-use flamelake_model::top_k::TrieSum;
-use flamelake_model::tree::Tree;
+use flamelake_call_tree::table::{FunctionTable, PackedRows};
+use flamelake_call_tree::top_k::TrieSum;
+use flamelake_call_tree::tree::Tree;
+use flamelake_model::function_selector::FunctionSelector;
+use flamelake_query_model::query::{FunctionSeriesResult, kind};
+use flamelake_query_model::stack_filter::StackFilter;
 
 use super::*;
 
@@ -105,7 +105,9 @@ proptest! {
     fn flame_graph_table_chart_and_export_have_one_total(pushes in proptest::collection::vec(any_push(), 1..12), stacks in any_stack_filter()) {
         let mut fleet = pushes.concat();
         // Remove empty stacks and values that are not positive, because flame graphs omit them even without a filter.
-        fleet.iter_mut().for_each(|profile| profile.samples.retain(|sample| sample.value > 0 && !sample.stack.is_empty()));
+        for profile in fleet.iter_mut() {
+            profile.samples.retain(|sample| sample.value > 0 && !sample.stack.is_empty());
+        }
         let selection = selection("{}", 0, 2_000);
         let filter = SampleFilter { stacks: Some(stacks), ..SampleFilter::default() };
         let total = |query: Query| -> i64 {

@@ -1,7 +1,7 @@
 //! Explains the growth of a function: the library or runtime function that has the additional cost, and the line that
 //! calls it.
 
-use flamelake_model::stack_filter::format_filter_term;
+use flamelake_query_model::stack_filter::format_filter_term;
 use flamelake_readings::report::{SourceFileLine, SourceLineCost};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -110,7 +110,7 @@ impl CostGrowthExplanation {
         } else {
             String::new()
         };
-        let callers = Vec::from_iter(self.callers.iter().map(|caller| quote(caller)));
+        let callers: Vec<_> = self.callers.iter().map(|caller| quote(caller)).collect();
         match callers.split_last() {
             Some((only, [])) => reason += &format!("; it is called by {only}"),
             Some((last, others)) => reason += &format!("; it is called by {} and {last}", others.join(", ")),

@@ -5,8 +5,8 @@
 
 use std::cell::OnceCell;
 
-use flamelake_model::top_k::{CallPathId, CallPathInterner};
-use flamelake_model::tree::{NameId, NameInterner};
+use flamelake_call_tree::top_k::{CallPathId, CallPathInterner};
+use flamelake_call_tree::tree::{NameId, NameInterner};
 
 use super::anonymous::AnonymousFunctions;
 use super::names::is_overhead;
@@ -88,7 +88,9 @@ impl StablePaths {
         }
         self.stable.add_renamed(&self.stored, &self.stable_names, &mut self.stable_paths);
         let mut merged = vec![0; self.stable.count_paths()];
-        self.stable_paths.iter().zip(weights).for_each(|(path, weight)| merged[*path as usize] += weight);
+        for (path, weight) in self.stable_paths.iter().zip(weights) {
+            merged[*path as usize] += weight;
+        }
         (&self.stable, merged, self.stable.names())
     }
 

@@ -1,7 +1,7 @@
 //! The control: a rise is a fault only if it clearly exceeds the growth of the work.
 
-use flamelake_model::frame_kind::FrameKind;
-use flamelake_model::package::CodeOrigin;
+use flamelake_frame_kinds::frame_kind::FrameKind;
+use flamelake_frame_names::code_origin::CodeOrigin;
 use flamelake_readings::topic::ProfileCategory;
 
 use super::cause::{Cause, Chain};
@@ -9,7 +9,7 @@ use super::grid::{Grid, Pod};
 use super::harm::HarmSigns;
 use super::minutes::{highest, is_most, list_known, lowest};
 use super::rise::{Reference, Rise};
-use super::stacks::{CallTree, FunctionId, Sides, StretchStacks};
+use super::stacks::{CallTree, FunctionId, PodIntervalStacks, Sides};
 use super::suspicion::{History, RisenFunction, Suspicion};
 use super::verdict::{Baseline, Symptom, Verdict};
 use super::work::{MainKind, Work, keep_serving_stacks, list_votes};
@@ -26,7 +26,7 @@ pub fn judge(
     history: &History,
     main: MainKind<'_>,
     suspicion: &Suspicion,
-    stacks: &[StretchStacks; 2],
+    stacks: &[PodIntervalStacks; 2],
 ) -> Vec<Verdict> {
     let (tree, mut sides) = CallTree::join(stacks);
     let votes = list_votes(&tree, &keep_serving_stacks(&tree, &sides));
@@ -38,7 +38,7 @@ pub fn judge(
         work: Work::measure(history, main, suspicion, &votes),
     };
     // A new idle thread is not a wait, and a runtime that warms up is not a fault.
-    if (trial.is_wait() || trial.is_young()) && stacks.iter().any(|stretch| !stretch.own.is_empty()) {
+    if (trial.is_wait() || trial.is_young()) && stacks.iter().any(|interval| !interval.own.is_empty()) {
         sides = tree.keep_stacks(&sides, |function| tree.is_own(function));
     }
     let jobs = trial.list_usual_jobs(&sides);
@@ -249,7 +249,7 @@ impl Trial<'_> {
         let fades = |costs: &[Option<f64>], usual: f64| {
             let known = list_known(&costs[rise.onset..]);
             let step_minutes = (costs.len() - rise.onset.max(self.pod.life().start)) as f64 / known.len() as f64;
-            is_fading_since_onset(&Vec::from_iter(known.iter().map(|cost| cost - usual)), step_minutes)
+            is_fading_since_onset(&known.iter().map(|cost| cost - usual).collect::<Vec<_>>(), step_minutes)
         };
         // The cost of a pod that dies falls too.
         self.pod.stop.is_none()

@@ -4,13 +4,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use flamelake_model::MINUTE_MS;
+use flamelake_model::{MINUTE_MS, TimeRange};
 use flamelake_readings::topic::{ProfileCategory, is_lock_wait_measurement};
 
-use super::absence::Excuses;
+use super::absence::SuppressionHints;
 use super::minutes::{Minutes, list_known, mean, median};
 use super::{NOTABLE, RECENT, find_least_change};
-use crate::watch::TimeSpan;
 
 /// The names of the labels that tell the pods of a service apart.
 #[derive(Clone, Debug, Default)]
@@ -37,14 +36,14 @@ pub struct PodId {
 impl PodLabels {
     /// Lists each name once, as queries must group by them.
     pub fn list_names(&self) -> Vec<String> {
-        let mut names = Vec::from_iter(self.name.iter().chain(&self.version).chain(&self.location).cloned());
+        let mut names: Vec<_> = self.name.iter().chain(&self.version).chain(&self.location).cloned().collect();
         names.sort();
         names.dedup();
         names
     }
 
     pub(super) fn identify(&self, group: &[Option<String>]) -> PodId {
-        let values = BTreeMap::from_iter(self.list_names().into_iter().zip(group));
+        let values: BTreeMap<_, _> = self.list_names().into_iter().zip(group).collect();
         let value = |label: &String| values.get(label).and_then(|value| (*value).clone()).unwrap_or_default();
         PodId {
             location: self.location.iter().map(value).collect(),
@@ -56,11 +55,11 @@ impl PodLabels {
 
 /// The profiles of one pod in some time.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Stretch {
+pub struct PodInterval {
     /// Whose profiles they are.
     pub pod: PodId,
     /// When they began.
-    pub span: TimeSpan,
+    pub span: TimeRange,
     /// Their mean cost.
     pub total: f64,
 }
@@ -87,7 +86,7 @@ impl Measure {
 
 /// How the profiles that began in one minute join those before them.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Seam {
+pub(super) struct Gap {
     /// The time before and between them that no profile has.
     pub(super) unprofiled_ms: i64,
     /// Whether the times at which they begin have shifted. Pushes that fail leave these times as they were.
@@ -112,7 +111,7 @@ pub(super) struct Pod {
     pub(super) totals: Minutes,
     /// Whether the pod was profiled in each minute. If it sends seldom, that includes the minutes between two profiles.
     pub(super) is_profiled: Vec<bool>,
-    pub(super) seams: Vec<Seam>,
+    pub(super) gaps: Vec<Gap>,
     /// The cost of each watched function that the pod has run, with its callees.
     pub(super) functions: BTreeMap<String, Minutes>,
     /// Set if the pod has stopped working while its peers go on.
@@ -125,7 +124,7 @@ impl Pod {
         Self {
             totals: vec![None; minutes],
             is_profiled: vec![false; minutes],
-            seams: vec![Seam::default(); minutes],
+            gaps: vec![Gap::default(); minutes],
             functions: BTreeMap::new(),
             stop: None,
         }
@@ -166,14 +165,14 @@ impl Pod {
 #[derive(Clone, Debug)]
 pub struct Grid {
     /// The time that the minutes cover.
-    pub span: TimeSpan,
+    pub span: TimeRange,
     /// What the costs are.
     pub measure: Measure,
     /// Whether the costs are snapshots, such as memory in use.
     pub is_state: bool,
     /// Whether profilers of machines have sent the profiles. They send nothing for an idle process.
     pub(super) is_from_machines: bool,
-    pub(super) excuses: Excuses,
+    pub(super) suppression_hints: SuppressionHints,
     pub(super) pods: BTreeMap<PodId, Pod>,
 }
 
@@ -198,7 +197,9 @@ impl Grid {
 
     /// Frees the costs of the functions, and keeps the totals.
     pub fn forget_functions(&mut self) {
-        self.pods.values_mut().for_each(|pod| pod.functions.clear());
+        for pod in self.pods.values_mut() {
+            pod.functions.clear();
+        }
     }
 
     /// Counts the pods, including those that have ended.
@@ -207,13 +208,13 @@ impl Grid {
     }
 
     /// Returns the time since the first profile.
-    pub fn find_profiled_time(&self) -> TimeSpan {
+    pub fn find_profiled_time(&self) -> TimeRange {
         self.to_span(self.find_first_minute()..self.count_minutes())
     }
 
     /// Whether nothing is sent for an idle process.
     pub(super) fn skips_idle_time(&self) -> bool {
-        self.is_from_machines || self.excuses.skips_idle_time
+        self.is_from_machines || self.suppression_hints.skips_idle_time
     }
 
     /// Whether the profiles of all pods would pause only if their processes died.
@@ -224,16 +225,18 @@ impl Grid {
     /// Whether a gap in the profiles of a `pod` is a sign that it was away.
     pub(super) fn shows_gaps(&self, pod: &Pod) -> bool {
         let is_busy = || median(list_known(&pod.totals)).is_some_and(|usual| usual >= self.find_least_change());
-        !self.is_from_machines && !self.excuses.is_sampled() && (!self.excuses.skips_idle_time || is_busy())
+        !self.is_from_machines
+            && !self.suppression_hints.is_sampled()
+            && (!self.suppression_hints.skips_idle_time || is_busy())
     }
 
     pub(super) fn is_profiled(&self, minute: usize) -> bool {
         self.pods.values().any(|pod| pod.is_profiled[minute])
     }
 
-    pub(super) fn to_stretch(&self, pod: &PodId, minutes: Range<usize>) -> Option<Stretch> {
+    pub(super) fn to_interval(&self, pod: &PodId, minutes: Range<usize>) -> Option<PodInterval> {
         let total = mean(self.pods.get(pod)?.totals.get(minutes.clone())?)?;
-        Some(Stretch { pod: pod.clone(), span: self.to_span(minutes), total })
+        Some(PodInterval { pod: pod.clone(), span: self.to_span(minutes), total })
     }
 
     pub(super) fn find_first_minute(&self) -> usize {
@@ -245,8 +248,9 @@ impl Grid {
         (self.span.length_ms() / MINUTE_MS) as usize
     }
 
-    pub(super) fn to_span(&self, minutes: Range<usize>) -> TimeSpan {
-        TimeSpan::new(minutes.start as i64 * MINUTE_MS, minutes.end as i64 * MINUTE_MS).shifted(self.span.from_ms)
+    pub(super) fn to_span(&self, minutes: Range<usize>) -> TimeRange {
+        TimeRange::half_open(minutes.start as i64 * MINUTE_MS, minutes.end as i64 * MINUTE_MS)
+            .shifted(self.span.from_ms)
     }
 
     pub(super) fn find_least_change(&self) -> f64 {
@@ -268,8 +272,8 @@ impl Grid {
     }
 
     /// Returns a pod's mean cost of `function` in `span`, or its median total if no function is given.
-    pub(super) fn measure_cost(&self, pod: &PodId, span: TimeSpan, function: Option<&str>) -> Option<f64> {
-        let pod = self.pods.get(pod).filter(|_| span.overlaps(self.span))?;
+    pub(super) fn measure_cost(&self, pod: &PodId, span: TimeRange, function: Option<&str>) -> Option<f64> {
+        let pod = self.pods.get(pod).filter(|_| span.intersects(self.span))?;
         let span = span.intersection(self.span).shifted(-self.span.from_ms);
         let minutes = (span.from_ms / MINUTE_MS) as usize..(span.until_ms / MINUTE_MS) as usize;
         match function {

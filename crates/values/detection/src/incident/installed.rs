@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::package::{CodeOrigin, FunctionSymbol};
+use flamelake_frame_kinds::package::FunctionSymbol;
+use flamelake_frame_names::code_origin::CodeOrigin;
 use flamelake_readings::report::SourceFileLine;
 
-use super::stacks::StretchStacks;
+use super::stacks::PodIntervalStacks;
 
-impl StretchStacks {
+impl PodIntervalStacks {
     /// Whether the stacks have libraries, but no own code below the script that launches them.
     pub fn lacks_own_code(&self) -> bool {
         !self.libraries.is_empty() && self.tree.iter().all(|(parent, name, _)| parent == 0 || !self.own.contains(name))
@@ -19,9 +20,8 @@ impl StretchStacks {
     pub fn adopt_installed_package(&mut self, mut places: BTreeMap<String, SourceFileLine>) {
         let find_package =
             |(name, place): (&String, &SourceFileLine)| Some((name.clone(), find_unknown_package(name, &place.file)?));
-        let packages = BTreeMap::from_iter(
-            places.iter().filter(|(name, _)| self.libraries.contains(*name)).filter_map(find_package),
-        );
+        let packages: BTreeMap<_, _> =
+            places.iter().filter(|(name, _)| self.libraries.contains(*name)).filter_map(find_package).collect();
         let mut nodes = vec![(0, None, 0)];
         nodes.extend(self.tree.iter().map(|(parent, name, cost)| (parent as usize, packages.get(name), cost)));
         let mut entries = BTreeMap::<&String, i64>::new();

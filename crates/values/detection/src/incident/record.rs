@@ -5,17 +5,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use flamelake_model::function_series::FunctionSeriesResult;
-use flamelake_model::{MINUTE_MS, SECOND_MS};
+use flamelake_model::{MINUTE_MS, SECOND_MS, TimeRange};
+use flamelake_query_model::function_series::FunctionSeriesResult;
 use flamelake_readings::reading::{AggregationMethod, ProcessPushHistory};
 use flamelake_readings::totals::FilteredProfileAggregates;
 
-use super::SEAM_SLACK_MS;
-use super::absence::Excuses;
-use super::grid::{Grid, Measure, Pod, PodId, PodLabels, Seam};
+use super::GAP_SLACK_MS;
+use super::absence::SuppressionHints;
+use super::gaps::measure_gaps;
+use super::grid::{Gap, Grid, Measure, Pod, PodId, PodLabels};
 use super::runs::Runs;
-use super::seams::measure_seams;
-use crate::watch::TimeSpan;
 
 /// The shares of a function are kept for this long, because one near the threshold is soon requested again.
 const UNREQUESTED_MS: i64 = 30 * MINUTE_MS;
@@ -61,12 +60,12 @@ struct PodRecord {
 /// The totals of each pod in whole minutes, and the shares of some functions in them.
 #[derive(Clone, Debug)]
 pub struct Record {
-    span: TimeSpan,
+    span: TimeRange,
     measure: Measure,
     is_state: bool,
     is_from_machines: bool,
-    excuses: Excuses,
-    /// The last time at which new profiles have had the same senders and excuses as the record.
+    suppression_hints: SuppressionHints,
+    /// The last time at which new profiles have had the same senders and suppression hints as the record.
     confirmed_ms: i64,
     pods: BTreeMap<PodId, PodRecord>,
     /// For each function that has been read, the time in which its shares are right.
@@ -76,7 +75,12 @@ pub struct Record {
 impl Record {
     /// Takes the totals of each pod from `read`, which is grouped by `labels`. Returns `None` if it has no levels by the minute, as
     /// hourly sums and profiles without a duration do not.
-    pub fn new(span: TimeSpan, measure: Measure, labels: &PodLabels, read: &FilteredProfileAggregates) -> Option<Self> {
+    pub fn new(
+        span: TimeRange,
+        measure: Measure,
+        labels: &PodLabels,
+        read: &FilteredProfileAggregates,
+    ) -> Option<Self> {
         let total = read.total();
         if read.readings.step_ms() != MINUTE_MS || total.profiles > 0 && total.measure == AggregationMethod::Sum {
             return None;
@@ -88,9 +92,9 @@ impl Record {
             let sums = read.sample_sums_by_time_step(group.as_ref());
             let id = labels.identify(&group.unwrap_or_default());
             let processes = processes_by_pod.remove(&id).unwrap_or_default();
-            let seams = measure_seams(span, &processes);
-            let to_minute = |at: usize| Minute::new(levels[at], sums[at], seams.get(at).copied().unwrap_or_default());
-            let minutes = Vec::from_iter((0..levels.len().min(sums.len())).map(to_minute));
+            let gaps = measure_gaps(span, &processes);
+            let to_minute = |at: usize| Minute::new(levels[at], sums[at], gaps.get(at).copied().unwrap_or_default());
+            let minutes: Vec<_> = (0..levels.len().min(sums.len())).map(to_minute).collect();
             let begun = minutes.iter().filter(|minute| minute.presence == Presence::Began).count();
             let is_frequent =
                 reading.profiles as f64 >= FREQUENT_PER_MINUTE * reading.processes.max(1.0) * begun as f64;
@@ -104,7 +108,7 @@ impl Record {
             measure: Measure { unit: total.value_unit, ..measure },
             is_state: total.measure == AggregationMethod::Average,
             is_from_machines: read.readings.is_from_machines(),
-            excuses: Excuses::from_processes(read.readings.profiled_processes()),
+            suppression_hints: SuppressionHints::from_processes(read.readings.profiled_processes()),
             confirmed_ms: span.until_ms,
             pods,
             functions: BTreeMap::new(),
@@ -112,7 +116,7 @@ impl Record {
     }
 
     /// Returns the time that the minutes cover.
-    pub fn span(&self) -> TimeSpan {
+    pub fn span(&self) -> TimeRange {
         self.span
     }
 
@@ -127,7 +131,7 @@ impl Record {
     }
 
     /// Moves on to `span`, which must not begin earlier. The minutes from `from_ms` on are taken from `newer`, which ends with `span`.
-    pub fn advance(&mut self, span: TimeSpan, from_ms: i64, mut newer: Self) {
+    pub fn advance(&mut self, span: TimeRange, from_ms: i64, mut newer: Self) {
         self.move_to(span);
         if self.pods.is_empty() {
             (self.is_state, self.is_from_machines) = (newer.is_state, newer.is_from_machines);
@@ -162,49 +166,55 @@ impl Record {
         let least = if self.is_from_machines { Presence::Began } else { Presence::Covered };
         self.pods.retain(|_, pod| pod.minutes.iter().any(|minute| minute.presence >= least));
         let changed_ms = span.from_ms + first_change as i64 * MINUTE_MS;
-        self.functions.values_mut().for_each(|known| known.end = changed_ms.min(known.end));
+        for known in self.functions.values_mut() {
+            known.end = changed_ms.min(known.end);
+        }
     }
 
     /// What earlier profiles have said about the senders holds until the last of them has left the record.
     fn follow_senders(&mut self, newer: &Self, is_whole: bool) {
         if is_whole || self.pods.is_empty() || self.confirmed_ms <= self.span.from_ms {
-            (self.excuses, self.is_from_machines) = (newer.excuses, newer.is_from_machines);
+            (self.suppression_hints, self.is_from_machines) = (newer.suppression_hints, newer.is_from_machines);
         } else {
-            self.excuses = self.excuses.join(newer.excuses);
+            self.suppression_hints = self.suppression_hints.join(newer.suppression_hints);
             self.is_from_machines &= newer.is_from_machines;
         }
-        if (self.excuses, self.is_from_machines) == (newer.excuses, newer.is_from_machines) {
+        if (self.suppression_hints, self.is_from_machines) == (newer.suppression_hints, newer.is_from_machines) {
             self.confirmed_ms = self.span.until_ms;
         }
     }
 
-    fn move_to(&mut self, span: TimeSpan) {
+    fn move_to(&mut self, span: TimeRange) {
         let dropped = self.to_minute(span.from_ms);
         self.span = span;
         let count = self.to_minute(span.until_ms);
         // A function that has not been requested for a while is no longer costly.
         let is_stale = |_: &String, known: &mut Range<i64>| known.end + UNREQUESTED_MS <= span.until_ms;
-        let stale = BTreeMap::from_iter(self.functions.extract_if(.., is_stale));
+        let stale: BTreeMap<_, _> = self.functions.extract_if(.., is_stale).collect();
         for pod in self.pods.values_mut() {
             move_window(&mut pod.minutes, dropped, count);
-            stale.keys().for_each(|function| drop(pod.shares.remove(function)));
-            pod.shares.values_mut().for_each(|shares| move_window(shares, dropped, count));
+            for function in stale.keys() {
+                drop(pod.shares.remove(function));
+            }
+            for shares in pod.shares.values_mut() {
+                move_window(shares, dropped, count);
+            }
         }
     }
 
     /// Says which of the `functions` must be read for which time, so that they are known since `from_ms`. Those that lack only a few
     /// minutes are read apart from the others.
-    pub fn list_missing(&self, functions: &BTreeSet<String>, from_ms: i64) -> Vec<(TimeSpan, BTreeSet<String>)> {
+    pub fn list_missing(&self, functions: &BTreeSet<String>, from_ms: i64) -> Vec<(TimeRange, BTreeSet<String>)> {
         let from_ms = from_ms.max(self.span.from_ms);
         let find_start = |function: &String| {
             self.functions.get(function).filter(|known| known.contains(&from_ms)).map_or(from_ms, |known| known.end)
         };
-        let missing = Vec::from_iter(functions.iter().filter(|function| find_start(function) < self.span.until_ms));
+        let missing: Vec<_> = functions.iter().filter(|function| find_start(function) < self.span.until_ms).collect();
         let latest = missing.iter().map(|function| find_start(function)).max();
         let (current, behind): (BTreeSet<String>, _) =
             missing.into_iter().cloned().partition(|function| Some(find_start(function)) == latest);
         let to_read = |names: BTreeSet<String>| {
-            Some((TimeSpan::new(names.iter().map(find_start).min()?, self.span.until_ms), names))
+            Some((TimeRange::half_open(names.iter().map(find_start).min()?, self.span.until_ms), names))
         };
         [current, behind].into_iter().filter_map(to_read).collect()
     }
@@ -213,7 +223,7 @@ impl Record {
     pub fn add_shares(
         &mut self,
         labels: &PodLabels,
-        (span, functions): (TimeSpan, BTreeSet<String>),
+        (span, functions): (TimeRange, BTreeSet<String>),
         samples: FunctionSeriesResult,
     ) {
         let (first, count) = (self.to_minute(span.from_ms), self.to_minute(self.span.until_ms));
@@ -223,10 +233,15 @@ impl Record {
                 shares[first..].fill(0);
             }
         }
-        let all = BTreeMap::from_iter(samples.totals.iter().map(|all| {
-            let sums = BTreeMap::from_iter(all.points.iter().map(|point| (point.timestamp, point.value as f64)));
-            (&all.group, (labels.identify(&all.group), sums))
-        }));
+        let all: BTreeMap<_, _> = samples
+            .totals
+            .iter()
+            .map(|all| {
+                let sums: BTreeMap<_, _> =
+                    all.points.iter().map(|point| (point.timestamp, point.value as f64)).collect();
+                (&all.group, (labels.identify(&all.group), sums))
+            })
+            .collect();
         let from_ms = self.span.from_ms;
         for series in samples.functions {
             let Some((id, sums)) = all.get(&series.group) else { continue };
@@ -261,7 +276,7 @@ impl Record {
         for (id, pod) in grid.pods.iter().filter(|(_, pod)| pod.is_judged()) {
             let totals = pod.totals.iter().enumerate().take(pod.stop.map_or(usize::MAX, |stop| stop.minute));
             let profiled = totals.filter_map(|(minute, total)| Some((offset + minute, (*total)?)));
-            let mut recent = Vec::from_iter(profiled.rev().take(lasting));
+            let mut recent: Vec<_> = profiled.rev().take(lasting).collect();
             if recent.len() < lasting || recent.iter().any(|(_, total)| to_cost(*total, u16::MAX) < least) {
                 continue;
             }
@@ -278,7 +293,7 @@ impl Record {
     }
 
     /// Returns the totals of `span`, which the record must cover.
-    pub fn to_grid(&self, span: TimeSpan) -> Grid {
+    pub fn to_grid(&self, span: TimeRange) -> Grid {
         let window = self.to_minute(span.from_ms)..self.to_minute(span.until_ms);
         let to_pod = |(id, pod): (&PodId, &PodRecord)| {
             let minutes = pod.minutes.get(window.clone())?;
@@ -290,7 +305,7 @@ impl Record {
             measure: self.measure.clone(),
             is_state: self.is_state,
             is_from_machines: self.is_from_machines,
-            excuses: self.excuses,
+            suppression_hints: self.suppression_hints,
             pods: self.pods.iter().filter_map(to_pod).collect(),
         }
     }
@@ -323,7 +338,7 @@ impl Record {
 }
 
 impl Minute {
-    fn new(level: Option<f64>, sum: Option<i64>, seam: Seam) -> Self {
+    fn new(level: Option<f64>, sum: Option<i64>, gap: Gap) -> Self {
         let presence = match (level, sum) {
             (None, _) => Presence::Absent,
             (Some(_), None) => Presence::Covered,
@@ -333,8 +348,8 @@ impl Minute {
         Self {
             level: level.unwrap_or_default(),
             digest: (sum ^ (sum >> u32::BITS)) as u32,
-            unprofiled_seconds: (seam.unprofiled_ms as f64 / SECOND_MS as f64).round() as u8,
-            has_shifted: seam.has_shifted,
+            unprofiled_seconds: (gap.unprofiled_ms as f64 / SECOND_MS as f64).round() as u8,
+            has_shifted: gap.has_shifted,
             presence,
         }
     }
@@ -345,13 +360,13 @@ impl Minute {
 }
 
 impl PodRecord {
-    fn to_pod(&self, span: TimeSpan, minutes: &[Minute], is_from_machines: bool) -> Pod {
+    fn to_pod(&self, span: TimeRange, minutes: &[Minute], is_from_machines: bool) -> Pod {
         let is_profiled = |minute: &Minute| match minute.presence {
             Presence::Absent => false,
             Presence::Covered => !self.is_frequent && !is_from_machines,
             Presence::Began => true,
         };
-        let to_seam = |minute: &Minute| Seam {
+        let to_gap = |minute: &Minute| Gap {
             unprofiled_ms: i64::from(minute.unprofiled_seconds) * SECOND_MS,
             has_shifted: minute.has_shifted,
             is_new_process: false,
@@ -359,16 +374,20 @@ impl PodRecord {
         let mut pod = Pod {
             totals: minutes.iter().map(|minute| (minute.presence == Presence::Began).then_some(minute.level)).collect(),
             is_profiled: minutes.iter().map(is_profiled).collect(),
-            seams: minutes.iter().map(to_seam).collect(),
+            gaps: minutes.iter().map(to_gap).collect(),
             functions: BTreeMap::new(),
             stop: None,
         };
         for at_ms in self.runs.list_restarts_ms().into_iter().filter(|at_ms| *at_ms >= span.from_ms) {
-            let seam = pod.seams.get_mut(((at_ms - span.from_ms) / MINUTE_MS) as usize);
-            seam.into_iter().for_each(|seam| seam.is_new_process = true);
+            let gap = pod.gaps.get_mut(((at_ms - span.from_ms) / MINUTE_MS) as usize);
+            if let Some(gap) = gap {
+                gap.is_new_process = true;
+            }
         }
         if is_from_machines {
-            pod.life().for_each(|minute| _ = pod.totals[minute].get_or_insert(0.0));
+            for minute in pod.life() {
+                pod.totals[minute].get_or_insert(0.0);
+            }
         }
         pod
     }
@@ -385,7 +404,7 @@ fn group_by_pod<'a>(
     let names = labels.list_names();
     let mut by_pod = BTreeMap::<PodId, Vec<&ProcessPushHistory>>::new();
     for process in processes {
-        let group = Vec::from_iter(names.iter().map(|name| process.labels.get(name).map(str::to_owned)));
+        let group: Vec<_> = names.iter().map(|name| process.labels.get(name).map(str::to_owned)).collect();
         by_pod.entry(labels.identify(&group)).or_default().push(process);
     }
     by_pod
@@ -399,9 +418,9 @@ fn measure_profile_ms(processes: &[&ProcessPushHistory]) -> i64 {
 
 /// A pod that dies after each profile seems to send seldom. Its peers, whose profiles are as long, show how often it would send.
 fn inherit_frequency(pods: &mut BTreeMap<PodId, PodRecord>) {
-    let lengths_ms = BTreeSet::from_iter(pods.values().filter(|pod| pod.is_frequent).map(|pod| pod.profile_ms));
+    let lengths_ms: BTreeSet<_> = pods.values().filter(|pod| pod.is_frequent).map(|pod| pod.profile_ms).collect();
     for pod in pods.values_mut() {
-        let alike = pod.profile_ms - SEAM_SLACK_MS..=pod.profile_ms + SEAM_SLACK_MS;
+        let alike = pod.profile_ms - GAP_SLACK_MS..=pod.profile_ms + GAP_SLACK_MS;
         pod.is_frequent |= lengths_ms.range(alike).next().is_some();
     }
 }
@@ -419,8 +438,8 @@ mod tests {
 
     /// Returns a record of one pod, with one of the `sums` for each minute from `first` on. The function `work` has been read.
     fn draw(first: i64, sums: &[i64]) -> Record {
-        let span = TimeSpan::new(first * MINUTE_MS, (first + sums.len() as i64) * MINUTE_MS);
-        let minutes = sums.iter().map(|sum| Minute::new(Some(*sum as f64), Some(*sum), Seam::default())).collect();
+        let span = TimeRange::half_open(first * MINUTE_MS, (first + sums.len() as i64) * MINUTE_MS);
+        let minutes = sums.iter().map(|sum| Minute::new(Some(*sum as f64), Some(*sum), Gap::default())).collect();
         Record {
             span,
             measure: Measure {
@@ -431,7 +450,7 @@ mod tests {
             },
             is_state: false,
             is_from_machines: false,
-            excuses: Excuses::default(),
+            suppression_hints: SuppressionHints::default(),
             confirmed_ms: span.until_ms,
             pods: [(PodId::default(), PodRecord { minutes, ..PodRecord::default() })].into(),
             functions: [("work".to_owned(), span.from_ms..span.until_ms)].into(),
@@ -440,18 +459,21 @@ mod tests {
 
     #[test]
     fn an_excuse_ends_when_its_last_profile_has_left_the_record() {
-        let mut record = Record { excuses: Excuses { dropped_share: 0.5, ..Excuses::default() }, ..draw(0, &[1; 4]) };
+        let mut record = Record {
+            suppression_hints: SuppressionHints { dropped_share: 0.5, ..SuppressionHints::default() },
+            ..draw(0, &[1; 4])
+        };
         let is_sampled = [1, 2, 3, 4].map(|first| {
-            let span = TimeSpan::new(first * MINUTE_MS, (first + 4) * MINUTE_MS);
+            let span = TimeRange::half_open(first * MINUTE_MS, (first + 4) * MINUTE_MS);
             record.advance(span, (first + 3) * MINUTE_MS, draw(first + 3, &[1]));
-            record.excuses.is_sampled()
+            record.suppression_hints.is_sampled()
         });
         assert_eq!(is_sampled, [true, true, true, false]);
     }
 
     #[test]
     fn functions_are_read_again_from_the_first_minute_that_changed() {
-        let span = TimeSpan::new(MINUTE_MS, 5 * MINUTE_MS);
+        let span = TimeRange::half_open(MINUTE_MS, 5 * MINUTE_MS);
         for (newer, first_missing) in [([12, 13, 14], 4), ([12, 99, 14], 3), ([0, 13, 14], 2)] {
             let mut record = draw(0, &[10, 11, 12, 13]);
             record.advance(span, 2 * MINUTE_MS, draw(2, &newer));
@@ -459,7 +481,10 @@ mod tests {
             let expected = [11, newer[0], newer[1], newer[2]].map(|sum| Some(sum as f64));
             assert_eq!(record.to_grid(span).pods[&PodId::default()].totals, expected);
             let missing = record.list_missing(&["work", "new"].map(str::to_owned).into(), 0);
-            assert_eq!(Vec::from_iter(missing.iter().map(|(span, _)| span.from_ms / MINUTE_MS)), [first_missing, 1]);
+            assert_eq!(
+                missing.iter().map(|(span, _)| span.from_ms / MINUTE_MS).collect::<Vec<_>>(),
+                [first_missing, 1]
+            );
         }
     }
 
@@ -484,7 +509,8 @@ mod tests {
         let grid = record.to_grid(record.span);
         let watched = ["busy", "new", "paused"].map(str::to_owned).into();
 
-        let list = |minute: i64| Vec::from_iter(record.list_costly(&grid, &watched, minute * MINUTE_MS, 3));
+        let list =
+            |minute: i64| record.list_costly(&grid, &watched, minute * MINUTE_MS, 3).into_iter().collect::<Vec<_>>();
         assert_eq!(list(0), ["busy"]);
         assert_eq!(list(2), ["busy", "new"]);
         assert_eq!(list(4), ["busy", "new", "paused"]);

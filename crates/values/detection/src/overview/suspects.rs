@@ -5,13 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
+use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS, TimeRange};
 use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod};
 
 use crate::incident::minutes::median;
 use crate::incident::{FALL, HISTORY, MOST, NOTABLE, RECENT, find_least_change};
 use crate::peers::{find_odd_cost, find_usual_cost};
-use crate::watch::TimeSpan;
 
 /// How long before the last minutes the earlier samples are taken.
 const AGES_MS: [i64; 4] = [20 * MINUTE_MS, HOUR_MS, (HISTORY - RECENT) as i64 * MINUTE_MS, DAY_MS];
@@ -26,8 +25,8 @@ pub enum SampleTime {
 }
 
 /// Lists the samples that are taken to judge the moment `until_ms`.
-pub fn list_sample_times(until_ms: i64) -> Vec<(SampleTime, TimeSpan)> {
-    let now = TimeSpan::new(until_ms - RECENT as i64 * MINUTE_MS, until_ms);
+pub fn list_sample_times(until_ms: i64) -> Vec<(SampleTime, TimeRange)> {
+    let now = TimeRange::half_open(until_ms - RECENT as i64 * MINUTE_MS, until_ms);
     let earlier =
         AGES_MS.into_iter().enumerate().map(|(index, age_ms)| (SampleTime::Earlier(index), now.shifted(-age_ms)));
     [(SampleTime::Now, now)].into_iter().chain(earlier).collect()
@@ -225,7 +224,9 @@ mod tests {
         for (index, value) in (0..AGES_MS.len()).filter_map(|index| Some((index, earlier?))) {
             fleet.add_sample(service.to_owned(), probe, SampleTime::Earlier(index), &reading(value));
         }
-        pods.iter().for_each(|pod| fleet.add_sample(service.to_owned(), probe, SampleTime::Now, &reading(*pod)));
+        for pod in pods {
+            fleet.add_sample(service.to_owned(), probe, SampleTime::Now, &reading(*pod));
+        }
     }
 
     #[test]
@@ -239,7 +240,7 @@ mod tests {
         add(&mut fleet, "new-wait", WAITS, None, &[0.2]);
         add(&mut fleet, "silent", CPU, Some(1.0), &[]);
         let suspects = fleet.list_suspects();
-        let listed = Vec::from_iter(suspects.iter().map(|it| (it.service.as_str(), it.probes[0])));
+        let listed: Vec<_> = suspects.iter().map(|it| (it.service.as_str(), it.probes[0])).collect();
         assert_eq!(listed, [("silent", CPU), ("loop", CPU), ("new-wait", WAITS), ("odd-pod", CPU)]);
     }
 
@@ -251,7 +252,7 @@ mod tests {
         add(&mut fleet, "new-and-idle", CPU, None, &[0.001]);
         add(&mut fleet, "slower", CPU, Some(1.0), &[1.2]);
         add(&mut fleet, "slower", WAITS, Some(1.0), &[1.3]);
-        let listed = Vec::from_iter(fleet.list_suspects().into_iter().map(|it| (it.service, it.probes)));
+        let listed: Vec<_> = fleet.list_suspects().into_iter().map(|it| (it.service, it.probes)).collect();
         assert_eq!(listed, ["slower", "new"].map(|service| (service.to_owned(), vec![CPU, WAITS])));
     }
 }

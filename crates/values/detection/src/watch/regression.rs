@@ -10,12 +10,12 @@ use flamelake_comparison::judge::growth::{CostGrowth, describe_indirect_growth, 
 use flamelake_comparison::judge::kinds::learn_kinds;
 use flamelake_comparison::judge::runtime_work::{COLLECTOR, LanguageRuntimeActivity};
 use flamelake_comparison::judge::subject::MeasuredResource;
-use flamelake_model::{DAY_MS, Labels};
+use flamelake_model::{DAY_MS, Labels, TimeRange};
 use flamelake_readings::percent::format_percent;
 use serde::{Deserialize, Serialize};
 
 use super::builds::Build;
-use super::fleet::{ProfileSelection, TimeSpan};
+use super::fleet::ProfileSelection;
 use super::requests::Requests;
 use super::timeline::{SIDE_MS, Slice, Timeline, add_up, span_of};
 use crate::finding::CostScope;
@@ -115,18 +115,20 @@ pub struct RegressionImpact {
 impl Regression {
     /// Whether the regression is still present in any environment.
     pub fn is_still_present(&self) -> bool {
-        self.courses.iter().any(|course| course.is_open)
+        self.courses.iter().any(|recovery_status| recovery_status.is_open)
     }
 
     /// Returns the size of the regression, and a sentence that describes it. `service_cost_per_second` is the cost of the whole service.
     /// Both costs are in the profile type's unit per second.
     pub fn estimate_impact(&self, resource: MeasuredResource, service_cost_per_second: f64) -> RegressionImpact {
-        let courses = || self.courses.iter().filter(|course| course.is_open == self.is_still_present());
-        let part = courses().map(|course| course.affected).sum::<f64>() / service_cost_per_second;
+        let courses =
+            || self.courses.iter().filter(|recovery_status| recovery_status.is_open == self.is_still_present());
+        let part = courses().map(|recovery_status| recovery_status.affected).sum::<f64>() / service_cost_per_second;
         // A canary serves only a small part of the traffic, so scale its extra cost up to what a full rollout would cost.
         let is_projected =
             self.is_still_present() && self.onset.cause == RegressionCause::Release && 0.0 < part && part < CANARY_PART;
-        let growth = courses().map(|course| course.growth).fold(CostGrowth::default(), CostGrowth::plus);
+        let growth =
+            courses().map(|recovery_status| recovery_status.growth).fold(CostGrowth::default(), CostGrowth::plus);
         let growth = if is_projected { growth.times(1.0 / part) } else { growth };
         let mut change = CostScope::AllPods.qualify(&resource.describe_change(growth.expected, growth.actual));
         let amount = CostScope::AllPods.qualify(&format_rate(resource, growth.actual_minus_expected()));
@@ -203,7 +205,8 @@ impl Regression {
                 clear_ms = 0;
                 affected.push((slice, growth));
             } else {
-                clear_ms += slice.span.intersection(TimeSpan::new(seen_ms.unwrap_or(since_ms), i64::MAX)).length_ms();
+                clear_ms +=
+                    slice.span.intersection(TimeRange::half_open(seen_ms.unwrap_or(since_ms), i64::MAX)).length_ms();
             }
             // Stop once the extra cost has been absent for two hours. If it returns after that, it is a new regression.
             if seen_ms.is_some() && clear_ms >= 2 * SIDE_MS && self.onset.cause != RegressionCause::Drift {
@@ -216,7 +219,7 @@ impl Regression {
         let length_ms = if self.onset.cause == RegressionCause::Drift { DRIFT_SIDE_MS } else { DAY_MS };
         affected.retain(|(slice, _)| slice.span.until_ms + length_ms > until_ms);
         let (slices, growths): (Vec<&Slice>, Vec<CostGrowth>) = affected.into_iter().unzip();
-        let versions = BTreeSet::from_iter(slices.iter().map(|slice| &timeline.stages[slice.stage].version));
+        let versions: BTreeSet<_> = slices.iter().map(|slice| &timeline.stages[slice.stage].version).collect();
         // Measure which share of the environment's cost comes from the affected versions. Use only the last affected hour, so that an
         // earlier canary phase does not lower that share.
         let end = span_of(&slices).truncate_to_last_ms(SIDE_MS);
@@ -234,14 +237,14 @@ impl Regression {
         })
     }
 
-    fn time_before(&self) -> TimeSpan {
-        TimeSpan::new(self.sides[0].span.from_ms.min(self.since_ms - SIDE_MS), self.since_ms)
+    fn time_before(&self) -> TimeRange {
+        TimeRange::half_open(self.sides[0].span.from_ms.min(self.since_ms - SIDE_MS), self.since_ms)
     }
 
     /// Returns the versions before and after the start of the regression, each with a time in which it ran.
     pub(super) fn list_builds(&self) -> [Build; 2] {
         let [old, new] = self.versions.clone();
-        let first_hour = TimeSpan::new(self.since_ms, self.since_ms + SIDE_MS);
+        let first_hour = TimeRange::half_open(self.since_ms, self.since_ms + SIDE_MS);
         [Build { span: self.time_before(), version: old }, Build { span: first_hour, version: new }]
     }
 

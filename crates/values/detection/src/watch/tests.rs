@@ -10,9 +10,9 @@ mod machines;
 
 use std::collections::BTreeMap;
 
+use flamelake_call_tree::tree::Tree;
 use flamelake_model::selector::Selector;
-use flamelake_model::tree::Tree;
-use flamelake_model::{HOUR_MS, Labels};
+use flamelake_model::{HOUR_MS, Labels, TimeRange};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -40,7 +40,7 @@ impl Storage {
     fn select<'a>(&'a self, part: &'a ProfileSelection) -> impl Iterator<Item = &'a Profile> {
         self.profiles
             .iter()
-            .filter(|it| part.span.contains(it.cell * USAGE_HISTORY_STEP_MS) && part.selector.matches(&it.labels))
+            .filter(|it| part.span.contains_ms(it.cell * USAGE_HISTORY_STEP_MS) && part.selector.matches(&it.labels))
     }
 
     fn tree(&self, part: &ProfileSelection) -> Tree {
@@ -65,7 +65,9 @@ impl Storage {
         }
         sums.sort_unstable();
         let mut tree = Tree::new();
-        sums.into_iter().filter(|(_, sum)| *sum > 0).for_each(|(stack, sum)| tree.add(stack.split(';'), sum));
+        for (stack, sum) in sums.into_iter().filter(|(_, sum)| *sum > 0) {
+            tree.add(stack.split(';'), sum);
+        }
         tree
     }
 
@@ -74,7 +76,7 @@ impl Storage {
         let mut processes: BTreeMap<&Labels, Vec<ProcessCostInInterval>> = BTreeMap::new();
         for Profile { labels, cell, stacks } in &self.profiles {
             let value = stacks.iter().map(|(_, value)| *value as f64).sum::<f64>() / seconds;
-            let span = TimeSpan::new(cell * USAGE_HISTORY_STEP_MS, (cell + 1) * USAGE_HISTORY_STEP_MS);
+            let span = TimeRange::half_open(cell * USAGE_HISTORY_STEP_MS, (cell + 1) * USAGE_HISTORY_STEP_MS);
             processes.entry(labels).or_default().push(ProcessCostInInterval { span, pushes: 1, value });
         }
         let processes =

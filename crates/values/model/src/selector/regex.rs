@@ -63,13 +63,13 @@ impl Pattern {
 }
 
 /// Compiles an RE2 pattern that must match the whole text. Matching takes bounded memory and linear time.
-pub(crate) fn compile_anchored(pattern: &str) -> Result<Regex, String> {
+pub fn compile_anchored(pattern: &str) -> Result<Regex, String> {
     compile(&format!("^(?s:{})$", Translator::run(pattern)?), PROGRAM_BYTES_MAX)
 }
 
 /// Compiles an RE2 pattern that may match any part of a text. `program_bytes_max` limits the size of the compiled program, and thereby the
 /// matching time per input byte.
-pub(crate) fn compile_search(pattern: &str, program_bytes_max: usize) -> Result<Regex, String> {
+pub fn compile_search(pattern: &str, program_bytes_max: usize) -> Result<Regex, String> {
     compile(&Translator::run(pattern)?, program_bytes_max)
 }
 
@@ -268,7 +268,9 @@ impl<'a> Translator<'a> {
         let text = &self.rest[1..];
         let (inside, after) =
             text.split_once("\\E").map_or((text, text.len()), |(inside, _)| (inside, inside.len() + 1));
-        inside.chars().for_each(|char| self.literal(char));
+        for char in inside.chars() {
+            self.literal(char);
+        }
         self.rest = if after == text.len() { "E" } else { &text[after..] };
     }
 
@@ -428,8 +430,12 @@ mod tests {
 
     fn check(pattern: &str, matching: &[&str], others: &[&str]) {
         let compiled = Pattern::compile(pattern).unwrap_or_else(|error| panic!("{pattern}: {error}"));
-        matching.iter().for_each(|text| assert!(compiled.is_match(text), "{pattern} must match {text:?}"));
-        others.iter().for_each(|text| assert!(!compiled.is_match(text), "{pattern} must not match {text:?}"));
+        for text in matching {
+            assert!(compiled.is_match(text), "{pattern} must match {text:?}");
+        }
+        for text in others {
+            assert!(!compiled.is_match(text), "{pattern} must not match {text:?}");
+        }
     }
 
     #[test]

@@ -5,8 +5,9 @@
 
 use std::collections::HashMap;
 
-use flamelake_model::coverage::{CONTINUOUS_PROFILING_GAP_MAX_MS, ProcessCoverage, PushSummary};
+use flamelake_model::push_summary::{CONTINUOUS_PROFILING_GAP_MAX_MS, PushSummary};
 use flamelake_model::{Labels, MINUTE_MS, SECOND_MS, label_name};
+use flamelake_query_model::coverage::ProcessCoverage;
 
 /// Pushes are steady while they are at most this far apart. That allows for one lost push of the usual agents.
 const INTERVAL_MAX_MS: i64 = 40 * SECOND_MS;
@@ -56,7 +57,7 @@ pub(super) fn list_steady_runs(processes: &[ProcessCoverage]) -> Vec<Vec<SteadyR
     if !processes.iter().any(has_long_gap) {
         return vec![Vec::new(); processes.len()];
     }
-    let own = Vec::from_iter(processes.iter().map(|process| SteadyRun::find(&process.summaries)));
+    let own: Vec<_> = processes.iter().map(|process| SteadyRun::find(&process.summaries)).collect();
     let mut of_peers = HashMap::<_, Vec<SteadyRun>>::new();
     for (process, run) in processes.iter().zip(&own) {
         let Some(run) = run.filter(|run| run.profile_ms > 0) else { continue };

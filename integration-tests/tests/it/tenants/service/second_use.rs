@@ -60,8 +60,8 @@ async fn expect_no_inheritance(root: &Shell, fronts: [&str; 2]) -> anyhow::Resul
         ensure!(customer.at(fronts[0]).total().await? == 17);
         let bill = root.admin("usage --tenant acme")?;
         let rows = bill.as_array().into_iter().flatten();
-        let billed = Vec::from_iter(rows.map(|row| json!([row["life"], row["is_earlier_life"], row["profiles"]])));
-        ensure!(billed == Vec::from_iter((0..=life).map(|own| json!([own, own < life, 3]))), "{bill}");
+        let billed: Vec<_> = rows.map(|row| json!([row["life"], row["is_earlier_life"], row["profiles"]])).collect();
+        ensure!(billed == (0..=life).map(|own| json!([own, own < life, 3])).collect::<Vec<_>>(), "{bill}");
         ensure!(root.admin("usage")? == bill);
         let own = &customer.at(fronts[1]).get("/api/v1/usage").await?["rows"];
         ensure!(own[0]["profiles"] == 3 && own[1].is_null(), "{own}");
@@ -192,8 +192,8 @@ async fn profiles_that_expire_before_the_daily_count_are_billed() -> anyhow::Res
 /// Once a month's last block has expired, no remaining block would cause the usage of that month to be counted again.
 #[tokio::test]
 async fn late_profiles_of_a_month_whose_blocks_have_expired_are_billed() -> anyhow::Result<()> {
-    let now = chrono::DateTime::from_timestamp_nanos(now_ns());
-    bill_expired_profiles(now_ns() - i64::from(chrono::Datelike::day(&now) + 1) * 86_400_000_000_000).await
+    let now = jiff::Timestamp::from_nanosecond(now_ns().into())?.in_tz("UTC")?;
+    bill_expired_profiles(now_ns() - i64::from(now.day() + 1) * 86_400_000_000_000).await
 }
 
 async fn bill_expired_profiles(at_ns: i64) -> anyhow::Result<()> {
@@ -214,7 +214,7 @@ async fn bill_expired_profiles(at_ns: i64) -> anyhow::Result<()> {
         .await?;
     }
     let bill =
-        root.admin(&format!("usage --month {}", &chrono::DateTime::from_timestamp_nanos(at_ns).to_rfc3339()[..7]))?;
+        root.admin(&format!("usage --month {}", jiff::Timestamp::from_nanosecond(at_ns.into())?.strftime("%Y-%m")))?;
     ensure!(bill[0]["profiles"] == 10, "{bill}");
     Ok(())
 }
@@ -251,7 +251,7 @@ async fn a_customer_administers_only_its_own_tokens() -> anyhow::Result<()> {
     old.expect_refusal(&push(1, "shop"), "was revoked")?;
     let listed = own.admin("tokens list")?;
     ensure!(
-        Vec::from_iter(listed.as_array().into_iter().flatten().map(|it| &it["name"])) == ["boss", "new", "old"],
+        listed.as_array().into_iter().flatten().map(|it| &it["name"]).collect::<Vec<_>>() == ["boss", "new", "old"],
         "{listed}"
     );
     for tenants in ["*", "rival", "acme,rival"] {

@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
+use flamelake_call_tree::tree::{InputTreeNode, ROOT_NODE, Tree};
 use flamelake_client::compare::format_filter_keeping_gc;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection, TABLE_ROWS_MAX};
@@ -12,8 +13,7 @@ use flamelake_comparison::gate::{
     BenchmarkCheckReport, BenchmarkRegressionSettings, BenchmarkRun, SkippedBenchmark, compare_benchmark_runs,
     function_regexes_for_benchmarked_modules,
 };
-use flamelake_model::stack_filter::{StackFilter, format_filter_term};
-use flamelake_model::tree::{InputTreeNode, ROOT_NODE, Tree};
+use flamelake_query_model::stack_filter::{StackFilter, format_filter_term};
 use flamelake_readings::kind::group_equivalent_profile_types;
 use flamelake_readings::reading::AggregationMethod;
 use flamelake_readings::report::{AggregatedProfileReport, CallerOrCalleeRow};
@@ -134,9 +134,10 @@ impl<'a> StoredRuns<'a> {
 
         // Tell the stack filter that the benchmarked modules are the user's own code (`as_own`), so that it does not treat them as
         // libraries. The user's filter is appended last, so that it takes precedence.
-        let mut terms = Vec::from_iter(
-            function_regexes_for_benchmarked_modules(&builds[1]).iter().map(|it| format_filter_term("as_own", it)),
-        );
+        let mut terms: Vec<_> = function_regexes_for_benchmarked_modules(&builds[1])
+            .iter()
+            .map(|it| format_filter_term("as_own", it))
+            .collect();
         terms.push(format_filter_keeping_gc(filter));
         let with_tested_modules = StackFilter::parse(terms.join(" ").trim())?;
         setup.own_code = self.read_own_code(profile_type, &with_tested_modules).await?;
@@ -203,7 +204,7 @@ impl<'a> StoredRuns<'a> {
 
 fn to_relative(path: &Path, folder: &Path) -> String {
     let parts = path.strip_prefix(folder).unwrap_or(path).components();
-    Vec::from_iter(parts.map(|part| part.as_os_str().to_string_lossy())).join("/")
+    parts.map(|part| part.as_os_str().to_string_lossy()).collect::<Vec<_>>().join("/")
 }
 
 /// Builds a call tree from rows in depth-first order. The first row is the root.

@@ -12,10 +12,10 @@ use indicatif::ProgressBar;
 use prost::Message as _;
 use uuid::Uuid;
 
-use super::join::JointProfile;
+use super::cadence::{Arrival, sample_labels, step_of, steps};
+use super::join::MergedProfile;
 use super::plan::{Unit, windows};
 use super::progress_file::ProgressFile;
-use super::rhythm::{Arrival, sample_labels, step_of, steps};
 use super::source::{MeasuredStep, RANGE_MAX_MS, Source, has_step};
 
 /// Maximum number of time steps (intervals of length `--step`) that the import plans in one batch.
@@ -81,7 +81,9 @@ impl Job {
             // come from one process, and are imported as one profile.
             of_samples.extend(sample_labels(series()));
             let mut processes: BTreeMap<Unit, ProcessSeries<'_>> = BTreeMap::new();
-            series().for_each(|series| processes.entry(series.0.without(&of_samples)).or_default().push(series));
+            for series in series() {
+                processes.entry(series.0.without(&of_samples)).or_default().push(series);
+            }
             let work = stream::iter(&processes).map(|(process, series)| self.copy_process(process, series, window));
             stored += work.buffer_unordered(self.parallel).try_fold(0, async |sum, stored| Ok(sum + stored)).await?;
         }
@@ -152,9 +154,13 @@ impl Job {
         let request = self.request(process, with_samples, range, step).await?;
         // Record the attempt before the push. If this import is killed, the next one then checks whether the profile reached the target
         // server.
-        left.iter().try_for_each(|unit| self.done.begin(unit, at))?;
+        for unit in &left {
+            self.done.begin(unit, at)?;
+        }
         self.push(&request).await?;
-        left.iter().try_for_each(|unit| self.done.finish(unit, at))?;
+        for unit in &left {
+            self.done.finish(unit, at)?;
+        }
         Ok(with_samples.len() as u64)
     }
 
@@ -167,7 +173,7 @@ impl Job {
         range: [i64; 2],
         step: MeasuredStep,
     ) -> anyhow::Result<PushRequest> {
-        let mut joint = JointProfile::new(&ProfileType::parse(&process.profile_type)?);
+        let mut joint = MergedProfile::new(&ProfileType::parse(&process.profile_type)?);
         let merged = stream::iter(units).map(async |unit| anyhow::Ok((unit, self.source.merged(unit, range).await?)));
         let mut merged = merged.buffered(self.parallel);
         while let Some((unit, profile)) = merged.try_next().await? {
@@ -177,8 +183,7 @@ impl Job {
         let divisor = if step.is_state { pushes.profiles } else { 1 };
         let profile = joint.finish(pushes.time_ms.saturating_mul(1_000_000), pushes.duration_ns, divisor);
         // Snapshot values, such as memory in use, must be averaged and not summed. The label `GAUGE_SAMPLE_TYPES_LABEL` marks them for the
-        // target server. Omit the label if the profile type already implies snapshots, because older servers would show it as an ordinary
-        // label.
+        // target server, unless the profile type already implies snapshots.
         let is_declared = step.is_state && !is_gauge_profile_type(&process.profile_type);
         let labels = process.push_labels().chain(is_declared.then_some((label_name::GAUGE_SAMPLE_TYPES_LABEL, "*")));
         Ok(PushRequest { series: vec![push::build_push_series(labels, profile.encode_to_vec(), Uuid::new_v4())] })

@@ -10,7 +10,7 @@ use prost::Message;
 /// A profile with one sample type, built by adding other profiles to it. Each string, mapping, function and location is
 /// stored once.
 #[derive(Debug, Default)]
-pub(super) struct JointProfile {
+pub(super) struct MergedProfile {
     profile: Profile,
     strings: HashMap<String, i64>,
     mappings: Ids,
@@ -32,7 +32,7 @@ impl Ids {
     }
 }
 
-impl JointProfile {
+impl MergedProfile {
     /// Creates an empty profile of type `kind`. The types of the profiles that are added later are ignored.
     pub(super) fn new(kind: &ProfileType) -> Self {
         let mut joint = Self::default();
@@ -71,9 +71,15 @@ impl JointProfile {
     /// total stays right.
     pub(super) fn finish(self, time_nanos: i64, duration_nanos: i64, divisor: u64) -> Profile {
         let mut profile = Profile { time_nanos, duration_nanos, ..self.profile };
-        (1..).zip(&mut profile.mapping).for_each(|(id, mapping)| mapping.id = id);
-        (1..).zip(&mut profile.function).for_each(|(id, function)| function.id = id);
-        (1..).zip(&mut profile.location).for_each(|(id, location)| location.id = id);
+        for (id, mapping) in (1..).zip(&mut profile.mapping) {
+            mapping.id = id;
+        }
+        for (id, function) in (1..).zip(&mut profile.function) {
+            function.id = id;
+        }
+        for (id, location) in (1..).zip(&mut profile.location) {
+            location.id = id;
+        }
         let divisor = i128::from(divisor.max(1));
         let mut rest = divisor / 2;
         for value in profile.sample.iter_mut().flat_map(|sample| &mut sample.value) {
@@ -128,8 +134,8 @@ mod tests {
 
     use super::*;
 
-    fn cpu() -> JointProfile {
-        JointProfile::new(&ProfileType::parse("process_cpu:cpu:nanoseconds:cpu:nanoseconds").unwrap())
+    fn cpu() -> MergedProfile {
+        MergedProfile::new(&ProfileType::parse("process_cpu:cpu:nanoseconds:cpu:nanoseconds").unwrap())
     }
 
     fn merged(folded: &str) -> Profile {

@@ -20,7 +20,7 @@ const LIMITS: MergePlanLimits = MergePlanLimits {
 struct Store {
     live: BTreeMap<Ulid, BlockMeta>,
     written: u128,
-    jobs_by_seat: [usize; 3],
+    jobs_by_compactor: [usize; 3],
 }
 
 impl Store {
@@ -54,7 +54,7 @@ impl Store {
     }
 
     fn run(&mut self, MergeTask { job, split_bits, lane, .. }: MergeTask) {
-        self.jobs_by_seat[lane % 3] += 1;
+        self.jobs_by_compactor[lane % 3] += 1;
         // The `unwrap` fails if two tasks share a block.
         let sources: Vec<BlockMeta> = job.blocks.iter().map(|block| self.live.remove(block).unwrap()).collect();
         assert!(sources.iter().all(|source| source.shard == sources[0].shard) && sources.len() <= LIMITS.blocks_max);
@@ -81,7 +81,9 @@ impl Store {
             if tasks.is_empty() {
                 return;
             }
-            tasks.into_iter().for_each(|task| self.run(task));
+            for task in tasks {
+                self.run(task);
+            }
         }
         panic!("the planner keeps returning new tasks");
     }
@@ -101,15 +103,17 @@ fn a_day_of_many_ingesters_ends_with_one_partition_per_service() {
         }
         store.settle(30);
         assert_eq!(store.counts(), (blocks, services), "{services} services of {bytes} bytes");
-        let jobs: usize = store.jobs_by_seat.iter().sum();
-        assert!(store.jobs_by_seat.iter().all(|own| own * 5 >= jobs), "{:?}", store.jobs_by_seat);
+        let jobs: usize = store.jobs_by_compactor.iter().sum();
+        assert!(store.jobs_by_compactor.iter().all(|own| own * 5 >= jobs), "{:?}", store.jobs_by_compactor);
     }
 }
 
 #[test]
 fn one_huge_service_is_divided_by_time() {
     let mut store = Store::default();
-    (0..24).for_each(|hour| store.flush(hour, 0..1, 200 << 20));
+    for hour in 0..24 {
+        store.flush(hour, 0..1, 200 << 20);
+    }
     store.settle(30);
     assert_eq!(store.counts(), (6, 6));
 }
@@ -118,9 +122,13 @@ fn one_huge_service_is_divided_by_time() {
 fn an_open_window_waits_for_full_groups() {
     for services in [8, 600] {
         let mut store = Store::default();
-        (0..3).for_each(|_| store.flush(0, 0..services / 3, 1));
+        for _ in 0..3 {
+            store.flush(0, 0..services / 3, 1);
+        }
         assert_eq!(store.plan(1), []);
-        (0..9).for_each(|_| store.flush(0, 0..services / 3, 1));
+        for _ in 0..9 {
+            store.flush(0, 0..services / 3, 1);
+        }
         assert_eq!(store.plan(1).iter().map(|task| task.job.blocks.len()).collect::<Vec<_>>(), [4; 3]);
     }
 }

@@ -4,29 +4,30 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
+use flamelake_call_tree::tree::{InputTreeNode, Tree};
 use flamelake_config::Limits;
 use flamelake_detection::watch::{
-    MeasuredResource, ProfileSelection, ReadCallTreeFn, RequestRateSeries, ServiceUsageHistory, TimeSpan,
-    USAGE_HISTORY_STEP_MS, environment_name_from_labels,
+    MeasuredResource, ProfileSelection, ReadCallTreeFn, RequestRateSeries, ServiceUsageHistory, USAGE_HISTORY_STEP_MS,
+    environment_name_from_labels,
 };
-use flamelake_model::function_series::FunctionSelector;
+use flamelake_frame_names::position::SourceLineInFunction;
+use flamelake_model::function_selector::FunctionSelector;
 use flamelake_model::label_meaning::WellKnownLabelKind;
-use flamelake_model::query::{FunctionSeriesQuery, PartialResult, Query, SampleFilter, Selection, kind};
 use flamelake_model::selector::Selector;
-use flamelake_model::stack_filter::{FrameGranularity, SourceLineInFunction, StackFilter};
-use flamelake_model::tree::{InputTreeNode, Tree};
 use flamelake_model::{
     Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, is_gauge_profile_type, label_name,
 };
+use flamelake_query_model::query::{FunctionSeriesQuery, PartialResult, Query, SampleFilter, Selection, kind};
+use flamelake_query_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_readings::function_table::FunctionCostTable;
 use flamelake_readings::kind::is_preferred_over_duplicate;
 use flamelake_readings::reading::{AggregatedProfileValue, ProfileAggregationParams, ProfileAggregator, TimeSteps};
 use flamelake_readings::report::SourceLineCost;
+use flamelake_rpc::large_answers::run_blocking;
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 
 use super::requests::Prometheus;
-use crate::blocking::run_blocking;
 use crate::client::SharedClient;
 use crate::scope::oldest_ms;
 
@@ -69,7 +70,7 @@ pub(crate) fn select_service(service: &str) -> Selector {
 impl ProfileReader {
     /// Queries the request rates of a service. Returns no series if no query is configured or the query fails, and the
     /// profiles are then judged without them.
-    pub(crate) async fn read_requests(&self, service: &str, span: TimeSpan) -> Vec<RequestRateSeries> {
+    pub(crate) async fn read_requests(&self, service: &str, span: TimeRange) -> Vec<RequestRateSeries> {
         let counted = match (self.limits.findings_requests_query.trim(), &self.prometheus) {
             ("", _) => Ok(Vec::new()),
             (query, Some(source)) => source.count_requests(&self.http, &self.tenant, query, service, span).await,
@@ -83,7 +84,7 @@ impl ProfileReader {
 
     /// Builds a profile selection for `span`, shortened to fit the retention and the maximum look-back. Returns `None` if nothing of the
     /// time range remains.
-    fn select(&self, profile_type: Option<&ProfileType>, selector: &Selector, span: TimeSpan) -> Option<Selection> {
+    fn select(&self, profile_type: Option<&ProfileType>, selector: &Selector, span: TimeRange) -> Option<Selection> {
         let ages = [self.limits.retention_period, self.limits.max_query_lookback];
         let from_ms = ages.map(|age| oldest_ms(self.now_ms, age)).into_iter().fold(span.from_ms, i64::max);
         let range = TimeRange::new(TimestampMs(from_ms), TimestampMs(span.until_ms - 1)).ok()?;
@@ -98,7 +99,7 @@ impl ProfileReader {
     pub(crate) async fn list_services(
         &self,
         selector: &Selector,
-        span: TimeSpan,
+        span: TimeRange,
     ) -> Result<BTreeMap<String, ServiceInventory>, StatusError> {
         let Some(selection) = self.select(None, selector, span) else { return Ok(BTreeMap::new()) };
         let version_labels = &self.limits.findings_version_labels;
@@ -113,8 +114,9 @@ impl ProfileReader {
             return Err(mismatch());
         };
         let mut by_service: BTreeMap<&str, Vec<&Labels>> = BTreeMap::new();
-        sets.iter()
-            .for_each(|set| by_service.entry(set.value_or_empty(label_name::SERVICE_NAME)).or_default().push(set));
+        for set in &sets {
+            by_service.entry(set.value_or_empty(label_name::SERVICE_NAME)).or_default().push(set);
+        }
         Ok(by_service
             .into_iter()
             .map(|(service, sets)| (service.to_owned(), ServiceInventory::new(&sets, version_labels)))
@@ -122,7 +124,7 @@ impl ProfileReader {
     }
 
     /// Lists only the names of the services, which needs no series to be read.
-    pub(crate) async fn list_names(&self, span: TimeSpan) -> Result<BTreeSet<String>, StatusError> {
+    pub(crate) async fn list_names(&self, span: TimeRange) -> Result<BTreeSet<String>, StatusError> {
         let sets = self.list_label_sets(vec![label_name::SERVICE_NAME.to_owned()], span).await?;
         Ok(sets.iter().map(|set| set.value_or_empty(label_name::SERVICE_NAME).to_owned()).collect())
     }
@@ -131,7 +133,7 @@ impl ProfileReader {
     pub(crate) async fn list_label_sets(
         &self,
         names: Vec<String>,
-        span: TimeSpan,
+        span: TimeRange,
     ) -> Result<BTreeSet<Labels>, StatusError> {
         let Some(selection) = self.select(None, &Selector::all(), span) else { return Ok(BTreeSet::new()) };
         let query = Query::new(selection, kind::LabelSets { names });
@@ -146,13 +148,13 @@ impl ProfileReader {
         selector: &Selector,
         inventory: &ServiceInventory,
         subject: MeasuredResource,
-        span: TimeSpan,
+        span: TimeRange,
     ) -> Result<Option<ProfiledFleet>, StatusError> {
         let mut best: Option<(&String, i64, ProfiledFleet)> = None;
         for id in inventory.types.get(&subject).into_iter().flatten() {
             let Ok(profile_type) = ProfileType::parse(id) else { continue };
             let fleet = self.read_fleet(&profile_type, selector, inventory.version_label.as_slice(), span).await?;
-            let Some(TimeSpan { until_ms, .. }) = fleet.span() else { continue };
+            let Some(TimeRange { until_ms, .. }) = fleet.span() else { continue };
             let is_better = |(other, other_ms, _): &(&String, i64, ProfiledFleet)| match (until_ms - other_ms).abs() {
                 ..=USAGE_HISTORY_STEP_MS => is_preferred_over_duplicate(id, other),
                 _ => until_ms > *other_ms,
@@ -169,7 +171,7 @@ impl ProfileReader {
         profile_type: &ProfileType,
         selector: &Selector,
         version_labels: &[String],
-        span: TimeSpan,
+        span: TimeRange,
     ) -> Result<ServiceUsageHistory, StatusError> {
         let selector = selector.clone();
         let version_labels = version_labels.to_vec();
@@ -188,7 +190,9 @@ impl ProfileReader {
                 ProfileAggregationParams { profile_type, steps, group_by: Vec::new(), sample_labels, machines: None },
             );
             let mut fleet = ServiceUsageHistory::from_profile_values(selector, &readings, are_states, &version_labels);
-            fleet.processes.iter_mut().flat_map(|process| &mut process.points).for_each(|point| point.value *= factor);
+            for point in fleet.processes.iter_mut().flat_map(|process| &mut process.points) {
+                point.value *= factor;
+            }
             fleet
         })
         .await

@@ -6,21 +6,20 @@ use std::sync::Arc;
 use flamelake_api::roles::QueryPriority;
 use flamelake_detection::finding::FindingKind;
 use flamelake_detection::incident::HISTORY;
-use flamelake_detection::watch::TimeSpan;
 use flamelake_model::label_meaning::WellKnownLabelKind::Namespace;
-use flamelake_model::{MINUTE_MS, StatusError, TenantId, TenantLife};
+use flamelake_model::{MINUTE_MS, StatusError, TenantId, TenantLife, TimeRange};
+use flamelake_rpc::large_answers::run_blocking;
 use flamelake_wire::alerts::{AlertExplanation, AlertReceipt, PostedAlert};
 use flamelake_wire::moment::parse_time_to_unix_ms;
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 use super::directory::{Directory, find_label};
-use crate::blocking::run_blocking;
 use crate::scope::is_watched;
 use crate::service::FindingsService;
 use crate::service::keep::coincidence::Explanation;
 use crate::service::keep::document::{FindingsDocument, finding_id};
-use crate::service::keep::firing::Firing;
+use crate::service::keep::firing::FiringAlert;
 use crate::service::send::{ALERT_NAME, shorten};
 
 /// Maximum number of characters of an alert's name and namespace that are kept.
@@ -48,7 +47,8 @@ impl FindingsService {
         let posted = alerts.len();
         let now_ms = self.now_ms();
         let directory = self.read_directory(tenant).await?;
-        let to_firings = move || Vec::from_iter(alerts.iter().filter_map(|alert| to_firing(alert, &directory, now_ms)));
+        let to_firings =
+            move || alerts.iter().filter_map(|alert| to_firing(alert, &directory, now_ms)).collect::<Vec<_>>();
         let mut firings = run_blocking(to_firings).await?;
         let limits = self.deps.limits.for_tenant(tenant);
         firings.retain(|firing| is_watched(&limits, &firing.service));
@@ -58,14 +58,14 @@ impl FindingsService {
 
         let add = |document: &mut FindingsDocument| Ok(document.add_firings(&firings, now_ms));
         let (document, receipt) = Box::pin(self.store.change(tenant, add)).await?;
-        Box::pin(self.queue_news(tenant, &self.without_expired(tenant, document))).await;
+        Box::pin(self.queue_notifications(tenant, &self.without_expired(tenant, document))).await;
         Ok(AlertReceipt { passed_over: receipt.passed_over + posted - firings.len(), ..receipt })
     }
 
     /// Gives the answer that a chat would get now for an alert with these `labels`, which are written as `name=value,name=value`.
     pub(crate) async fn explain_alert(&self, tenant: &TenantId, labels: &str) -> Result<AlertExplanation, StatusError> {
         let pairs = labels.split(',').filter_map(|pair| pair.split_once('='));
-        let labels = BTreeMap::from_iter(pairs.map(|(name, value)| (name.trim().to_owned(), value.to_owned())));
+        let labels: BTreeMap<_, _> = pairs.map(|(name, value)| (name.trim().to_owned(), value.to_owned())).collect();
         let directory = self.read_directory(tenant).await?;
         let name = name_alert(&labels);
         let Some(service) = directory.find_service(&labels) else {
@@ -94,7 +94,7 @@ impl FindingsService {
         let key = (now_ms / MINUTE_MS, self.deps.limits.lives().current(tenant));
         let shared = Arc::clone(self.directories.0.lock().entry(key).or_default());
         let read = || async {
-            let span = TimeSpan::new(now_ms - HISTORY as i64 * MINUTE_MS, now_ms + 1);
+            let span = TimeRange::half_open(now_ms - HISTORY as i64 * MINUTE_MS, now_ms + 1);
             let reader = self.reader(tenant, QueryPriority::Interactive);
             let sets = reader.list_label_sets(Directory::list_label_names(), span).await?;
             run_blocking(move || Arc::new(Directory::new(&sets))).await
@@ -108,14 +108,14 @@ fn name_alert(labels: &BTreeMap<String, String>) -> String {
 }
 
 /// Returns `None` for an alert that has ended, is our own, or is about no known service.
-fn to_firing(alert: &PostedAlert, directory: &Directory, now_ms: i64) -> Option<Firing> {
+fn to_firing(alert: &PostedAlert, directory: &Directory, now_ms: i64) -> Option<FiringAlert> {
     let PostedAlert { status, labels, starts_at } = alert;
     let name = name_alert(labels);
     if status.trim().eq_ignore_ascii_case("resolved") || name == ALERT_NAME {
         return None;
     }
     let service = directory.find_service(labels)?;
-    Some(Firing {
+    Some(FiringAlert {
         name,
         service: service.to_owned(),
         namespace: shorten(find_label(labels, Namespace).unwrap_or_default(), NAME_CHARS_MAX),
@@ -123,6 +123,6 @@ fn to_firing(alert: &PostedAlert, directory: &Directory, now_ms: i64) -> Option<
         // Go writes a missing time as the year 1.
         starts_ms: parse_time_to_unix_ms(starts_at, now_ms).ok().filter(|starts_ms| *starts_ms > 0),
         received_ms: now_ms,
-        ..Firing::default()
+        ..FiringAlert::default()
     })
 }

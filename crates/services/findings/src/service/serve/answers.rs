@@ -8,8 +8,8 @@ use flamelake_detection::finding::{
     Finding, FindingEvent, FindingEventKind, FindingKind, FindingList, FindingScanProgress, FindingState, Release,
     ReleaseVerdict, ReleasesResponse, TroubleKind,
 };
-use flamelake_detection::watch::{LeakDetectionSensitivity, RELEASE_OBSERVATION_MIN_MS, TimeSpan};
-use flamelake_model::{DAY_MS, StatusError, TenantId};
+use flamelake_detection::watch::{LeakDetectionSensitivity, RELEASE_OBSERVATION_MIN_MS};
+use flamelake_model::{DAY_MS, StatusError, TenantId, TimeRange};
 use flamelake_readings::reading::QueryResultCaveat;
 
 use crate::scope::is_watched;
@@ -29,15 +29,13 @@ pub(crate) struct FindingFilter<'a> {
     /// Selects one finding, and those that are listed as one with it.
     pub(crate) id: Option<&'a str>,
     /// A time in which the trouble must have shown.
-    pub(crate) active: Option<TimeSpan>,
+    pub(crate) active: Option<TimeRange>,
     pub(crate) limit: usize,
-    /// Whether incidents and restarts are listed.
-    pub(crate) has_incidents: bool,
 }
 
 /// Lists each incident that a regression, a leak or an outlier explains as a part of that finding.
 fn fold_incidents(findings: &mut Vec<StoredFinding>) {
-    for stored in Vec::from_iter(findings.extract_if(.., |it| it.explained_by.is_some())) {
+    for stored in findings.extract_if(.., |it| it.explained_by.is_some()).collect::<Vec<_>>() {
         let mut all = findings.iter_mut().map(|it| &mut it.finding);
         let Some(finding) = all.find(|it| stored.explained_by.as_ref() == Some(&it.id)) else {
             findings.push(stored);
@@ -80,7 +78,7 @@ fn fold(findings: &mut Vec<StoredFinding>, id: Option<&str>) {
     let named = findings.iter().find(|stored| Some(&*stored.finding.id) == id);
     let listed = named.map(|stored| stored.explained_by.as_ref().unwrap_or(&stored.finding.id).clone());
     let is_part = |it: &&StoredFinding| listed.as_ref() == Some(it.explained_by.as_ref().unwrap_or(&it.finding.id));
-    let mut parts = Vec::from_iter(findings.iter().filter(is_part).cloned());
+    let mut parts: Vec<_> = findings.iter().filter(is_part).cloned().collect();
     fold_incidents(findings);
     fold_advice(findings);
     if id.is_some() {
@@ -90,14 +88,16 @@ fn fold(findings: &mut Vec<StoredFinding>, id: Option<&str>) {
     }
 }
 
-/// Marks the silences of a tenant that sends nothing at all, if there are several, and returns the note about them.
+/// Flags the silences of a tenant that sends nothing at all, if there are several, and returns the note about them.
 fn mark_stall(findings: &mut [StoredFinding]) -> Option<QueryResultCaveat> {
     let is_silence = |it: &&mut Finding| it.trouble == TroubleKind::Silence && it.state == FindingState::Open;
-    let silences = Vec::from_iter(findings.iter_mut().map(|stored| &mut stored.finding).filter(is_silence));
+    let silences: Vec<_> = findings.iter_mut().map(|stored| &mut stored.finding).filter(is_silence).collect();
     if silences.len() < 2 {
         return None;
     }
-    silences.into_iter().for_each(|finding| finding.is_part_of_stall = true);
+    for finding in silences {
+        finding.is_part_of_stall = true;
+    }
     let text = "No service sends profiles. Check the agents, and their way to this server, before the services.";
     Some(QueryResultCaveat::new("all_silent", text.to_owned()))
 }
@@ -132,7 +132,9 @@ impl FindingsService {
         document.findings.retain(|stored| is_watched(&limits, &stored.finding.service));
         document.releases.retain(|stored| is_watched(&limits, &stored.release.service));
         fold(&mut document.findings, id);
-        document.findings.iter_mut().for_each(|stored| stored.finding.present(&prices));
+        for stored in &mut document.findings {
+            stored.finding.present(&prices);
+        }
         Ok(document)
     }
 
@@ -154,14 +156,13 @@ impl FindingsService {
         let mut notes = self.describe_failing_receivers(tenant, &document).await;
         notes.extend(document.delay.take());
         if let Some(check) = document.find_current_check(self.now_ms()).cloned() {
-            notes.extend(check.excuses);
+            notes.extend(check.suppressions);
             notes.extend(check.is_stalled.then(|| mark_stall(&mut document.findings)).flatten());
         }
-        let mut dismissals = Vec::from_iter(document.dismissals.into_values());
+        let mut dismissals: Vec<_> = document.dismissals.into_values().collect();
         dismissals.retain(|dismissal| filter.service.is_none() || filter.service == dismissal.service.as_deref());
         let matches = |finding: &Finding| {
             filter.state.is_none_or(|state| state == finding.state)
-                && (filter.has_incidents || !finding.kind.is_incident())
                 && filter.kind.is_none_or(|kind| kind == finding.kind)
                 && filter.service.is_none_or(|service| service == finding.service)
                 && filter.active.is_none_or(|span| finding.has_shown_within(span.from_ms, span.until_ms))
@@ -183,7 +184,7 @@ impl FindingsService {
     }
 
     fn describe_checks(&self, tenant: &TenantId, document: &FindingsDocument) -> FindingScanProgress {
-        let census = document.census.unwrap_or_default();
+        let service_counts = document.service_counts.unwrap_or_default();
         let since_ms = self.now_ms() - WEEK_MS;
         // The first version of a service that the periodic checks see does not count as a release, because it has no predecessor to compare
         // with.
@@ -212,10 +213,10 @@ impl FindingsService {
             listening_since_ms: self.find_listening_start_ms(document),
             services_for_incidents: incident_check.map_or(0, |check| check.services),
             services_for_incidents_failed: incident_check.map_or(0, |check| check.failed),
-            until_ms: document.census.map(|census| census.until_ms),
-            services: census.services,
-            services_with_versions: census.with_versions,
-            services_with_memory: census.with_memory,
+            until_ms: document.service_counts.map(|service_counts| service_counts.until_ms),
+            services: service_counts.services,
+            services_with_versions: service_counts.with_versions,
+            services_with_memory: service_counts.with_memory,
             releases_judged: recent()
                 .filter(|it| matches!(it.verdict, ReleaseVerdict::Pass | ReleaseVerdict::Fail))
                 .count(),
@@ -286,7 +287,7 @@ impl FindingsService {
             let reason = "The service is not checked for findings, because findings.enabled is false or findings.ignored-services excludes it.";
             return Ok(Some(release(ReleaseVerdict::NotJudged, reason)));
         }
-        let week = TimeSpan::new(reader.now_ms - WEEK_MS, reader.now_ms);
+        let week = TimeRange::half_open(reader.now_ms - WEEK_MS, reader.now_ms);
         let labels = reader.limits.findings_version_labels.join(", ");
         let found = match reader.list_services(&select_service(service), week).await?.remove(service) {
             None => release(ReleaseVerdict::Pending, "The service has no profiles in the last seven days."),

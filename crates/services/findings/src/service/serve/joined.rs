@@ -8,7 +8,7 @@ use futures::future::try_join_all;
 
 use super::answers::{FindingFilter, sort_by_urgency};
 use crate::service::FindingsService;
-use crate::service::check::newcomers::NEW_SERVICES_MAX;
+use crate::service::check::new_services::NEW_SERVICES_MAX;
 
 /// The number of findings and of releases in the overview of a service.
 const OVERVIEW_FINDINGS: usize = 20;
@@ -47,7 +47,7 @@ impl FindingsService {
     ) -> Result<FindingList, StatusError> {
         let mut lists = Vec::new();
         for some in tenants.names.chunks(TENANTS_AT_ONCE) {
-            let reads = Vec::from_iter(some.iter().map(|tenant| self.list_findings(tenant, filter)));
+            let reads: Vec<_> = some.iter().map(|tenant| self.list_findings(tenant, filter)).collect();
             lists.extend(try_join_all(reads).await?);
         }
         Ok(join_findings(tenants, lists, filter.limit))
@@ -62,7 +62,7 @@ impl FindingsService {
     ) -> Result<ReleasesResponse, StatusError> {
         let mut lists = Vec::new();
         for some in tenants.names.chunks(TENANTS_AT_ONCE) {
-            let reads = Vec::from_iter(some.iter().map(|tenant| self.list_releases(tenant, service, version, limit)));
+            let reads: Vec<_> = some.iter().map(|tenant| self.list_releases(tenant, service, version, limit)).collect();
             lists.extend(try_join_all(reads).await?);
         }
         Ok(join_releases(tenants, lists, limit))
@@ -81,7 +81,6 @@ impl FindingsService {
             id: None,
             active: None,
             limit: OVERVIEW_FINDINGS,
-            has_incidents: true,
         };
         let tenants = ListedTenants { names: tenants, are_shown: tenants.len() > 1 };
         let FindingList { findings: open_findings, checked, .. } = self.list_findings_of_all(tenants, filter).await?;
@@ -96,8 +95,12 @@ impl FindingsService {
 
 fn join_findings(tenants: ListedTenants<'_>, mut lists: Vec<FindingList>, limit: usize) -> FindingList {
     for (tenant, list) in tenants.names.iter().zip(&mut lists).filter(|_| tenants.are_shown) {
-        list.findings.iter_mut().for_each(|finding| finding.tenant = tenant.to_string());
-        list.dismissals.iter_mut().for_each(|dismissal| dismissal.tenant = tenant.to_string());
+        for finding in &mut list.findings {
+            finding.tenant = tenant.to_string();
+        }
+        for dismissal in &mut list.dismissals {
+            dismissal.tenant = tenant.to_string();
+        }
     }
     let mut all = lists.remove(0);
     for FindingList { findings, total, checked, price_note, dismissals, notes, .. } in lists {

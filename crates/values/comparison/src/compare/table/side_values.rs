@@ -1,6 +1,6 @@
 //! Adds up the call trees of the baseline or of the candidate, per call path.
 
-use flamelake_model::top_k::{CallPathId, CallPathInterner, ROOT_PATH, SumSet};
+use flamelake_call_tree::top_k::{CallPathId, CallPathInterner, ROOT_PATH, SumSet};
 
 /// The self values of the call paths on one side of a comparison.
 #[derive(Debug)]
@@ -54,7 +54,7 @@ impl SideValues {
 }
 
 fn to_shares(values: Vec<f64>) -> Vec<(CallPathId, f64)> {
-    let positive = Vec::from_iter((0..).zip(values).filter(|(_, value)| *value > 0.0));
+    let positive: Vec<_> = (0..).zip(values).filter(|(_, value)| *value > 0.0).collect();
     let whole: f64 = positive.iter().map(|(_, value)| value).sum();
     positive.into_iter().map(|(path, value)| (path, value / whole)).collect()
 }

@@ -63,7 +63,9 @@ fn check(cause: RegressionCause, since_cell: Option<i64>, sized: Range<i64>, sto
         let cores = service.extra.range(sized.clone()).map(|it| it.1).sum::<f64>() / sized.clone().count() as f64;
         // A second search must recognise what the first has found.
         let mut known = search(&service.storage, sized.end, Vec::new()).regressions;
-        known.iter_mut().for_each(|regression| regression.courses.clear());
+        for regression in &mut known {
+            regression.courses.clear();
+        }
         (search(&service.storage, sized.end, known).regressions, cores)
     };
     let wrong = seeds_where(8, |seed| {
@@ -103,7 +105,7 @@ fn a_sidecar_neither_hides_a_regression_nor_gets_the_application_blamed() {
                 );
             }
             let found = search(&service.storage, 100, Vec::new()).regressions;
-            Vec::from_iter(found.into_iter().map(|regression| regression.function))
+            found.into_iter().map(|regression| regression.function).collect::<Vec<_>>()
         };
         assert_eq!(story(false, ["1", "2"]), ["shop.price1"], "{container}");
         assert_eq!(story(true, ["1", "1"]), [""; 0], "{container}");
@@ -162,7 +164,7 @@ fn a_regression_in_staging_is_projected_until_it_reaches_production() {
     let total = service
         .storage
         .fleet(600.0)
-        .mean_cost_rate_including_pauses(TimeSpan::new(80 * USAGE_HISTORY_STEP_MS, 100 * USAGE_HISTORY_STEP_MS));
+        .mean_cost_rate_including_pauses(TimeRange::half_open(80 * USAGE_HISTORY_STEP_MS, 100 * USAGE_HISTORY_STEP_MS));
     let RegressionImpact { growth, change, summary: text } =
         search(&service.storage, 100, Vec::new()).regressions[0].estimate_impact(MeasuredResource::Cpu, total);
     assert!(change.ends_with("cores for all pods once it runs everywhere"), "{change}");
