@@ -2,7 +2,7 @@
 //!
 //! - A part that several values share is counted once.
 //! - A value that a query still holds is not evicted, because that would free no memory.
-//! - An insertion says [what it may evict](Evicts). A query that spares what it has used itself finds the same part of its values on each
+//! - An insertion says [what it may evict](EvictionScope). A query that spares what it has used itself finds the same part of its values on each
 //!   refresh. Plain LRU would evict each of them just before it is needed again.
 //! - A value can have *reprieves*. Eviction skips it that many times while it stays unused.
 
