@@ -4,7 +4,7 @@
 # Values have the same names as in the Pyroscope chart where they mean the same. `pyroscope:` is accepted in place of `flamelake:`.
 
 # Do not set this. It shows the templates whether `helm upgrade --reuse-values` has kept the defaults of an earlier release.
-defaultsOf: 0.8.0-e0309683
+defaultsOf: 0.8.0-5df965df
 
 nameOverride: ""
 fullnameOverride: ""
@@ -21,7 +21,11 @@ architecture:
   # to create a Role. Without the job, all zones are updated at once. Argo CD does not need the job, because the StatefulSets have sync waves.
   zoneRollout:
     enabled: true
-    image: {registry: registry.k8s.io, repository: kubectl, tag: v1.33.4}
+    # Without a tag: the minor version of the cluster, such as v1.35.0. If your mirror has only the images that you copied, set a tag.
+    image: {registry: registry.k8s.io, repository: kubectl}
+    # These keep the job out of a service mesh, in which its init containers would have no network.
+    podLabels: {sidecar.istio.io/inject: "false"}
+    podAnnotations: {linkerd.io/inject: disabled}
     resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
 
 # If enabled, Helm refuses an installation whose volumes or agents could never start. Its user must be allowed to list StorageClasses and nodes.
@@ -119,13 +123,18 @@ flamelake:
   podDisruptionBudget:
     enabled: true
     maxUnavailable: 1
+  # Ingesters can be autoscaled only if their log is in the bucket (docs/operations/kubernetes.md#autoscale).
   autoscaling:
+    # If true, the workload has no `replicas`, and replicaCount is ignored.
     enabled: false
+    # If true, the chart creates no HorizontalPodAutoscaler and ignores the values below, because you run an autoscaler such as KEDA.
+    external: false
     minReplicas: 2
     maxReplicas: 10
     targetCPUUtilizationPercentage: 70
     # More metrics in the format of autoscaling/v2, for example of the queue through a metrics adapter.
     metrics: []
+    # Merged over the defaults. Ingesters grow after 3 minutes of high load. After 30 minutes of low load, one leaves every 10 minutes.
     behavior: {}
   # The service of the public port. The admin port has its own service, NAME-admin, which is reachable only inside the cluster.
   service:
@@ -149,6 +158,8 @@ flamelake:
       # The log is in the bucket. On a disk, it costs no requests, but if that disk is lost, its latest rows are lost too.
       persistence: {enabled: false}
       preStopSleepSeconds: 0
+      # If one of three ingesters fails, the other two still have room for its load.
+      autoscaling: {minReplicas: 3, targetCPUUtilizationPercentage: 60}
       # Unless you set a memory request, it is equal to the limit.
       resources: {requests: {cpu: "1"}, limits: {memory: 8Gi}}
     store-gateway:
@@ -178,6 +189,7 @@ flamelake:
       enabled: false
       kind: StatefulSet
       replicaCount: 3
+      autoscaling: {minReplicas: 3, targetCPUUtilizationPercentage: 60}
       persistence: {enabled: false}
     read:
       enabled: false
@@ -366,7 +378,10 @@ networkPolicy:
   # The same for the place of the backup, which only backups and restores can reach. Set the ports if its endpoint is in backup.existingSecret.
   backup: {ports: [], to: []}
   # Where DNS is. Empty: port 53 of any address, because GKE's Cloud DNS, EKS Auto Mode and caches on the node answer outside of any pod.
+  # On OpenShift, port 5353 is open too.
   dns: {to: []}
+  # The control plane of a service mesh, without which the proxy in a pod does not start. Istio's port is 15012.
+  mesh: {ports: [], to: []}
   # More rules for outgoing connections. The ports of URLs in structuredConfig are already open, for example of trace collectors and remote write.
   extraEgress: []
 

@@ -34,7 +34,7 @@ SHIPPED = ["values.yaml", "values-microservices.yaml", "values-zones.yaml", "val
 # Where people run it, each also an example of the documentation.
 ENVIRONMENTS = [f"../tests/environments/{path.name}" for path in sorted((ROOT / "helm/tests/environments").glob("*.yaml"))]
 # Kinds that Kubernetes itself does not have.
-FOREIGN = {"ServiceMonitor", "PodMonitor", "PrometheusRule", "HTTPRoute", "GRPCRoute", "Issuer", "Certificate"}
+FOREIGN = {"ServiceMonitor", "PodMonitor", "PrometheusRule", "HTTPRoute", "GRPCRoute", "Issuer", "Certificate", "ScaledObject"}
 ALL_ON = {
     "ingress": {"enabled": True, "hosts": ["flame.example"], "className": "nginx"},
     "route": {"enabled": True, "parentRefs": [{"name": "gateway"}], "hostnames": ["flame.example"]},
@@ -204,7 +204,8 @@ def hardened(shipped, values=None):
     for name, kind, pod in pods(render(shipped, values)):
         spec = pod["spec"]
         assert spec["automountServiceAccountToken"] is False, name
-        assert spec["securityContext"]["runAsNonRoot"] and spec["securityContext"]["runAsUser"] > 0, name
+        assert spec["securityContext"]["runAsNonRoot"], name
+        assert shipped.endswith("openshift.yaml") or spec["securityContext"]["runAsUser"] > 0, name
         assert spec["securityContext"]["seccompProfile"] == {"type": "RuntimeDefault"}, name
         for container in spec["containers"] + spec.get("initContainers", []):
             security = container["securityContext"]
@@ -1249,6 +1250,8 @@ def list_image_values(tree: dict, path: str = "") -> dict[str, object]:
 def dependabot_can_update_every_image_and_strings_still_work() -> None:
     defaults = list_image_values(yaml.safe_load((CHART / "values.yaml").read_text()))
     del defaults["flamelake.image"]
+    # This tag follows the cluster, so Dependabot must not find one.
+    assert defaults["architecture.zoneRollout.image"].setdefault("tag", "v1.37.0") == "v1.37.0"
     for path, image in defaults.items():
         # Dependabot joins these three texts. It would put a slash in front for an empty registry.
         assert isinstance(image, dict) and isinstance(image["tag"], str) and image["repository"] and image.get("registry") != "", path
@@ -1257,7 +1260,7 @@ def dependabot_can_update_every_image_and_strings_still_work() -> None:
                      common | ALL_ON | {"etcd": {"enabled": True, "tls": {"existingSecret": "mine"}}}]
 
     def list_images(*settings: str) -> set[str]:
-        flags = [f"--values={CHART / 'values-zones.yaml'}", *(f"--set={each}" for each in settings)]
+        flags = ["--kube-version=1.37.2", f"--values={CHART / 'values-zones.yaml'}", *(f"--set={each}" for each in settings)]
         text = "".join(helm("template", "fl", str(CHART), *flags, values=values) for values in installations)
         return {image for image in re.findall(r"^ *image: (\S+)$", text, re.M) if "/flamelake/flamelake:" not in image}
 
@@ -1269,6 +1272,115 @@ def dependabot_can_update_every_image_and_strings_still_work() -> None:
     strings = {path: f"mine.example/{path.lower()}:1" for path in defaults}
     assert list_images(*(f"{path}={image}" for path, image in strings.items())) == set(strings.values())
     assert "mine.example/shell:1" in list_images("etcd.shellImage=mine.example/shell:1")
+
+
+def autoscaled(role: str, **own: object) -> dict:
+    return {"flamelake": {"components": {role: {"autoscaling": {"enabled": True} | own}}}}
+
+
+def ingesters_scale_slowly_and_on_cpu() -> None:
+    def autoscalers(values: dict, shipped: str = "values-microservices.yaml") -> dict[str, dict]:
+        valid(shipped, VERSIONS[-1], values)
+        return {each["metadata"]["name"].removeprefix("fl-flamelake"): each["spec"] for each in of(render(shipped, values), "HorizontalPodAutoscaler")}
+
+    found = autoscalers(autoscaled("ingester"))
+    ingester = found["-ingester"]
+    assert ingester["metrics"] == [{"type": "Resource", "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 60}}}]
+    grace = yaml.safe_load((CHART / "values.yaml").read_text())["flamelake"]["terminationGracePeriodSeconds"]
+    assert ingester["behavior"]["scaleDown"]["policies"] == [{"type": "Pods", "value": 1, "periodSeconds": grace}], "only one may leave at a time"
+    assert "behavior" not in found["-querier"]
+    changed = autoscalers(autoscaled("ingester", behavior={"scaleUp": {"stabilizationWindowSeconds": 0}}))["-ingester"]["behavior"]
+    assert changed == ingester["behavior"] | {"scaleUp": ingester["behavior"]["scaleUp"] | {"stabilizationWindowSeconds": 0}}, changed
+    one_kind = {"architecture": {"microservices": {"enabled": False}}, "flamelake": {"persistence": {"enabled": False}, "autoscaling": {"enabled": True}}}
+    assert autoscalers(one_kind)[""]["behavior"] == ingester["behavior"]
+    assert set(autoscalers(autoscaled("ingester"), "../tests/environments/argocd.yaml")) == {f"-ingester-zone-{zone}" for zone in "abc"}
+
+
+def unsafe_autoscaling_is_refused() -> None:
+    def with_ingester(role: str = "ingester", **own: object) -> dict:
+        return {"flamelake": {"components": {role: {"autoscaling": {"enabled": True}} | own}}}
+
+    cluster, disk = "values-microservices.yaml", {"persistence": {"enabled": True}}
+    memory = {"type": "Resource", "resource": {"name": "memory", "target": {"type": "Utilization", "averageUtilization": 80}}}
+    refused("ingester keeps its log on a disk", with_ingester(**disk), cluster)
+    refused("ingester keeps its log on a disk", with_ingester(autoscaling={"enabled": True, "external": True}, **disk), cluster)
+    refused("ingester keeps its log on a disk", with_ingester(extraArgs={"log.url": "file:///tmp/log"}), cluster)
+    refused("querier keeps its log on a disk", with_ingester("querier", target="querier,ingester", kind="StatefulSet", **disk), cluster)
+    refused("all keeps its log on a disk", {"flamelake": {"autoscaling": {"enabled": True}}})
+    refused("which need an etcd", {"storage": {"backend": "s3", "s3": {"bucketName": "b"}},
+                                   "flamelake": {"persistence": {"enabled": False}, "autoscaling": {"enabled": True}}})
+    refused("would only add pods", autoscaled("ingester", metrics=[memory]), cluster)
+    refused("zoneRollout.enabled=false", autoscaled("ingester"), "values-zones.yaml")
+    refused("external of compactor has no effect", autoscaled("compactor", enabled=False, external=True), cluster)
+
+
+def every_role_can_leave_its_replicas_to_keda() -> None:
+    objects = render("values-microservices.yaml", {"flamelake": {"autoscaling": {"enabled": True, "external": True}}})
+    workloads = of(objects, "Deployment") + of(objects, "StatefulSet")
+    assert len(workloads) == len(of(objects, "PodDisruptionBudget")) == 5 and not of(objects, "HorizontalPodAutoscaler")
+    assert not any("replicas" in each["spec"] for each in workloads)
+
+    objects = render("../tests/environments/keda.yaml")
+    unset = {(each["kind"], each["metadata"]["name"]) for each in objects if each["kind"] in ("Deployment", "StatefulSet") and "replicas" not in each["spec"]}
+    targets = [each["spec"]["scaleTargetRef"] for each in of(objects, "ScaledObject")]
+    assert len(unset) == 2 and unset == {(target["kind"], target["name"]) for target in targets}, unset
+    assert not of(render("../tests/environments/keda.yaml", {"architecture": {"stopped": True}}), "ScaledObject")
+
+
+def the_queries_for_keda_give_the_number_of_pods() -> None:
+    """KEDA divides the result of a query by its threshold. Here, 80 queries are in progress, and two ingesters are 90 % full without their caches."""
+    values = {"querier_query_seconds_sum": "0+2400x5", "ingester_head_bytes": "95x5", "ingester_retained_bytes": "5x5", "ingester_head_bytes_max": "100x5"}
+    assert all(f"`flamelake_{name.removesuffix('_sum')}`" in (ROOT / "docs/metrics.md").read_text() for name in values)
+    series = [{"series": f'flamelake_{name}{{namespace="{namespace}",pod="{pod}"}}', "values": points}
+              for name, points in values.items() for namespace in ("profiling", "other") for pod in "ab"]
+    triggers = [each["spec"]["triggers"][1]["metadata"] for each in of(render("../tests/environments/keda.yaml"), "ScaledObject")]
+    cases = [{"expr": f"round({trigger['query']} / {trigger['threshold']}, 0.5)", "eval_time": "5m", "exp_samples": [{"labels": "{}", "value": count}]}
+             for trigger, count in zip(triggers, (5, 3), strict=True)]
+    with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
+        file.write(json.dumps({"tests": [{"interval": "1m", "input_series": series, "promql_expr_test": cases}]}))
+        file.flush()
+        done = subprocess.run(["promtool", "test", "rules", file.name], capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def every_policy_admits_the_platform() -> None:
+    def open_ports(environment: str, *flags: str) -> list[set[tuple[int, str]]]:
+        text = helm("template", "fl", str(CHART), f"--values={ROOT}/helm/tests/environments/{environment}.yaml", *flags, values={"profiler": {"enabled": True}})
+        policies = of([each for each in yaml.load_all(text, LOADER) if each], "NetworkPolicy")
+        assert len(policies) == 3, "the servers, the agent and the test each have a policy"
+        return [{(port["port"], port.get("protocol", "TCP")) for rule in each["spec"]["egress"] for port in rule.get("ports", [])} for each in policies]
+
+    istiod, resolver = {(15012, "TCP")}, {(5353, "UDP"), (5353, "TCP")}
+    assert all(ports & (istiod | resolver) == istiod for ports in open_ports("istio"))
+    assert all(ports & (istiod | resolver) == resolver for ports in open_ports("openshift", "--api-versions=security.openshift.io/v1"))
+    refused("mesh.to has no effect", {"networkPolicy": {"enabled": True, "mesh": {"to": [{"namespaceSelector": {}}]}}})
+
+
+def openshift_chooses_the_user_of_every_pod() -> None:
+    more = {"architecture": {"zones": [{"name": "a", "topologyZone": "a"}]}, "alloy": {"enabled": True}, "backup": {"enabled": True, "to": {"backend": "s3"}}}
+    for values in (more, ALL_ON):
+        for each in render("../tests/environments/openshift.yaml", values):
+            assert not re.search(r'"(runAsUser|runAsGroup|fsGroup)": \d', json.dumps(each)), each["metadata"]["name"]
+
+
+def only_zones_hold_up_zones() -> None:
+    objects = render("../tests/environments/argocd.yaml", autoscaled("ingester") | {"backup": {"enabled": True, "to": {"backend": "s3"}}})
+    waves = lambda kind: [int(each["metadata"].get("annotations", {}).get("argocd.argoproj.io/sync-wave", 0)) for each in of(objects, kind)]
+    assert max(waves("StatefulSet")) == 2 and waves("CronJob") == [3, 3] and waves("HorizontalPodAutoscaler") == [3, 3, 3]
+
+
+def the_job_of_the_zones_fits_the_cluster() -> None:
+    def kubectl_pods(version: str, **own: object) -> list[dict]:
+        text = helm("template", "fl", str(CHART), f"--kube-version={version}", f"--values={CHART / 'values-zones.yaml'}", values={"architecture": {"zoneRollout": own}})
+        found = [pod for name, _, pod in pods([each for each in yaml.load_all(text, LOADER) if each]) if re.search("-zones$|-is-updated$", name)]
+        assert len(found) == 4, "the job, and a test for each zone"
+        return found
+
+    for version, own, tag in (("1.37.2", {}, "v1.37.0"), ("v1.33.5-eks-3cfe0ce", {}, "v1.33.0"), ("1.25.0", {}, "v1.28.0"), ("1.37.2", {"image": {"tag": "mine"}}, "mine")):
+        assert {pod["spec"]["containers"][0]["image"] for pod in kubectl_pods(version, **own)} == {f"registry.k8s.io/kubectl:{tag}"}, version
+    for pod in kubectl_pods("1.37.0", podLabels={"kuma.io/sidecar-injection": "disabled"}):
+        labels, annotations = pod["metadata"]["labels"], pod["metadata"]["annotations"]
+        assert labels["sidecar.istio.io/inject"] == "false" and labels["kuma.io/sidecar-injection"] == annotations["linkerd.io/inject"] == "disabled"
 
 
 def identity_instead_of_keys():
@@ -1501,7 +1613,10 @@ def main():
                  alloy_derives_the_version_as_the_collector_does, the_notes_warn_of_a_profiler_that_cannot_work,
                  one_value_gives_the_members_certificates, the_notes_say_what_other_pods_can_do, the_page_for_eks_begins_small_and_closes_the_cluster,
                  dependabot_can_update_every_image_and_strings_still_work, only_roles_that_await_their_upgrade_allow_insecure, the_chart_opens_its_ports,
-                 the_etcd_of_a_trial_keeps_its_protocol, values_without_effect_are_refused):
+                 the_etcd_of_a_trial_keeps_its_protocol, values_without_effect_are_refused, ingesters_scale_slowly_and_on_cpu,
+                 unsafe_autoscaling_is_refused, every_role_can_leave_its_replicas_to_keda, the_queries_for_keda_give_the_number_of_pods,
+                 every_policy_admits_the_platform, openshift_chooses_the_user_of_every_pod, only_zones_hold_up_zones,
+                 the_job_of_the_zones_fits_the_cluster):
         check(test.__name__, test)
 
     refused("additional ?propert.*flamelak", {"flamelak": {}})
@@ -1526,7 +1641,6 @@ def main():
             nested = {level: nested}
         refused("use existingSecret", {"flamelake": {"structuredConfig": nested}})
     refused("use existingSecret", {"flamelake": {"extraArgs": {"ring.etcd.password": "x"}}})
-    refused("autoscaler", {"flamelake": {"components": {"ingester": {"autoscaling": {"enabled": True}}}}}, "values-microservices.yaml")
     refused("kind must be StatefulSet", {"flamelake": {"components": {"querier": {"persistence": {"enabled": True}}}}}, "values-microservices.yaml")
     refused("authProxy speaks plain text", {"authProxy": {"enabled": True, "existingSecret": {"name": "users"}}, "flamelake": {"multitenancyEnabled": True},
                                             "tls": {"public": {"existingSecret": "public"}}})

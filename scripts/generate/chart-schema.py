@@ -130,7 +130,7 @@ def workload() -> dict[str, Any]:
         "preStopSleepSeconds": COUNT,
         "probes": obj({"startup": PROBE, "liveness": PROBE, "readiness": PROBE}),
         "podDisruptionBudget": obj({"enabled": BOOL, "maxUnavailable": {"type": ["integer", "string"]}}),
-        "autoscaling": obj({"enabled": BOOL, "minReplicas": COUNT, "maxReplicas": COUNT,
+        "autoscaling": obj({"enabled": BOOL, "external": BOOL, "minReplicas": COUNT, "maxReplicas": COUNT,
                             "targetCPUUtilizationPercentage": {"type": ["integer", "null"]}, "metrics": OBJECTS, "behavior": ANY}),
         "service": obj({"type": enum("ClusterIP", "NodePort", "LoadBalancer"), "port": PORTS["items"], "annotations": TEXT_MAP}),
     }
@@ -168,7 +168,8 @@ def schema() -> dict[str, Any]:
         "defaultsOf": TEXT, "nameOverride": TEXT, "fullnameOverride": TEXT,
         "global": {"type": "object", "properties": {"imageRegistry": TEXT, "imagePullSecrets": OBJECTS}},
         "architecture": obj({"microservices": obj({"enabled": BOOL}), "stopped": BOOL, "zones": {"type": "array", "items": ZONE},
-                             "zoneRollout": obj({"enabled": BOOL, "image": OTHER_IMAGE, "resources": RESOURCES})}),
+                             "zoneRollout": obj({"enabled": BOOL, "image": OTHER_IMAGE, "resources": RESOURCES,
+                                                 "podAnnotations": TEXT_MAP, "podLabels": TEXT_MAP})}),
         "flamelake": {"$ref": "#/definitions/flamelake"}, "pyroscope": {"$ref": "#/definitions/flamelake"},
         "profiler": obj(agent | {"image": OTHER_IMAGE, "config": ANY, "offCpu": obj({"enabled": BOOL, "oneWaitIn": {"type": "integer", "minimum": 1}})}),
         "alloy": {"if": off, "else": alloy}, "agent": off, "minio": off,
@@ -209,7 +210,8 @@ def schema() -> dict[str, Any]:
                           "bodySizeMax": TEXT, "resources": RESOURCES}),
         "networkPolicy": obj({
             "enabled": SWITCH, "clients": OBJECTS, "metrics": OBJECTS, "storage": obj({"ports": PORTS, "to": OBJECTS}),
-            "etcd": obj({"ports": PORTS, "to": OBJECTS}), "backup": obj({"ports": PORTS, "to": OBJECTS}), "dns": obj({"to": OBJECTS}), "extraEgress": OBJECTS}),
+            "etcd": obj({"ports": PORTS, "to": OBJECTS}), "backup": obj({"ports": PORTS, "to": OBJECTS}), "dns": obj({"to": OBJECTS}),
+            "mesh": obj({"ports": PORTS, "to": OBJECTS}), "extraEgress": OBJECTS}),
         "serviceMonitor": monitor, "podMonitor": monitor,
         "prometheusRule": obj({"enabled": BOOL, "labels": TEXT_MAP, "runbookUrl": TEXT}),
         "dashboards": obj({"enabled": BOOL, "labels": TEXT_MAP, "annotations": TEXT_MAP}),

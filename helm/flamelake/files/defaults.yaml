@@ -1,5 +1,5 @@
 # Written from values.yaml by `make docs`.
-defaultsOf: 0.8.0-e0309683
+defaultsOf: 0.8.0-5df965df
 nameOverride: ""
 fullnameOverride: ""
 architecture:
@@ -9,7 +9,9 @@ architecture:
   zones: []
   zoneRollout:
     enabled: true
-    image: {registry: registry.k8s.io, repository: kubectl, tag: v1.33.4}
+    image: {registry: registry.k8s.io, repository: kubectl}
+    podLabels: {sidecar.istio.io/inject: "false"}
+    podAnnotations: {linkerd.io/inject: disabled}
     resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
 clusterChecks:
   enabled: false
@@ -80,6 +82,7 @@ flamelake:
     maxUnavailable: 1
   autoscaling:
     enabled: false
+    external: false
     minReplicas: 2
     maxReplicas: 10
     targetCPUUtilizationPercentage: 70
@@ -103,6 +106,7 @@ flamelake:
       replicaCount: 3
       persistence: {enabled: false}
       preStopSleepSeconds: 0
+      autoscaling: {minReplicas: 3, targetCPUUtilizationPercentage: 60}
       resources: {requests: {cpu: "1"}, limits: {memory: 8Gi}}
     store-gateway:
       enabled: true
@@ -130,6 +134,7 @@ flamelake:
       enabled: false
       kind: StatefulSet
       replicaCount: 3
+      autoscaling: {minReplicas: 3, targetCPUUtilizationPercentage: 60}
       persistence: {enabled: false}
     read:
       enabled: false
@@ -256,6 +261,7 @@ networkPolicy:
   etcd: {ports: [], to: []}
   backup: {ports: [], to: []}
   dns: {to: []}
+  mesh: {ports: [], to: []}
   extraEgress: []
 serviceMonitor:
   enabled: false

@@ -132,7 +132,7 @@ spec:
       ports: [{port: {{ . }}}]
   {{- end }}
   egress:
-    {{- include "flamelake.dnsEgress" $root | nindent 4 }}
+    {{- include "flamelake.platformEgress" $root | nindent 4 }}
     # The API of Kubernetes has no labels to select it by.
     - ports: [{port: 443}, {port: 6443}]
     {{- if eq .agent "alloy" }}

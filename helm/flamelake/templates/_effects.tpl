@@ -98,6 +98,9 @@
 {{- if and $values.authProxy.enabled $values.tokens.existingSecret.name -}}
 {{- fail "authProxy forwards no token, so the servers would refuse all its users: choose one of authProxy.enabled and tokens.existingSecret" -}}
 {{- end -}}
+{{- if and $values.networkPolicy.enabled $values.networkPolicy.mesh.to (not $values.networkPolicy.mesh.ports) -}}
+{{- fail "networkPolicy.mesh.to has no effect without networkPolicy.mesh.ports: set the ports of the mesh's control plane" -}}
+{{- end -}}
 {{- if .given.target -}}
 {{- fail "flamelake.structuredConfig.target has no effect: remove it, and choose the roles with architecture.microservices.enabled" -}}
 {{- end -}}
@@ -107,7 +110,7 @@
 {{- end -}}
 {{- if and (ne (dig "log" "url" "file:///data/log" .given) "file:///data/log") (ne (include "flamelake.backend" .root) "filesystem") -}}
 {{- range $name, $w := fromYaml (include "flamelake.workloads" .root) -}}
-{{- if and $w.persistence.enabled (has $w.target (list "all" "ingester" "write")) -}}
+{{- if and $w.persistence.enabled (include "flamelake.hasIngester" $w) -}}
 {{- fail (printf "flamelake.structuredConfig.log.url has no effect, because the workload %s keeps its log on its volume: remove that key" $name) -}}
 {{- end -}}
 {{- end -}}

@@ -260,7 +260,7 @@ keep a certificate. The answer is kept in the values, because each lookup is a r
 {{- if and .Values.canary.enabled .Values.tokens.existingSecret.name (not .Values.canary.token.existingSecret.name) }}{{ fail "the canary needs a token that may push and query: set canary.token.existingSecret.name" }}{{ end -}}
 {{- if and .Values.canary.enabled .Values.tls.public.existingSecret (eq .Values.tls.public.clientAuth "require") (not .Values.canary.clientCertificate.existingSecret.name) }}{{ fail "the canary needs a certificate: set canary.clientCertificate.existingSecret.name" }}{{ end -}}
 {{- range $name, $w := fromYaml (include "flamelake.workloads" .) -}}
-{{- if and $w.autoscaling.enabled (or (hasPrefix "ingester" $name) (eq $name "write") (eq $name "all")) }}{{ fail (printf "%s must not be scaled by an autoscaler: taking an ingester away has an order (docs/operations/cluster.md#scaling)" $name) }}{{ end -}}
+{{- include "flamelake.checkAutoscaling" (dict "root" $ "name" $name "w" $w "config" $config) -}}
 {{- if and $w.persistence.enabled (ne $w.kind "StatefulSet") }}{{ fail (printf "%s has a disk (persistence.enabled), so its kind must be StatefulSet" $name) }}{{ end -}}
 {{- end -}}
 {{- include "flamelake.checkStorageClass" . -}}
@@ -321,12 +321,24 @@ ImplementationSpecific, so an unnamed controller gets both forms. Called with {r
 {{- if $port }}{{ $port }}{{ else if hasPrefix "http://" .url }}80{{ else if hasPrefix "https://" .url }}443{{ else }}{{ .default }}{{ end -}}
 {{- end }}
 
-{{/* The rule of a network policy that reaches DNS. Where the resolver runs differs between clusters, so by default any address is allowed. */}}
-{{- define "flamelake.dnsEgress" -}}
-- ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
-  {{- with .Values.networkPolicy.dns.to }}
+{{/* The rules of a network policy that every pod needs: for DNS, and for the control plane of a service mesh. Where the resolver runs differs
+between clusters, so by default any address is allowed. A policy sees the port of the pod, which is 5353 for OpenShift's resolver. */}}
+{{- define "flamelake.platformEgress" -}}
+{{- $own := .Values.networkPolicy -}}
+- ports:
+    {{- range ternary (list 53 5353) (list 53) (.Capabilities.APIVersions.Has "security.openshift.io/v1") }}
+    - {port: {{ . }}, protocol: UDP}
+    - {port: {{ . }}, protocol: TCP}
+    {{- end }}
+  {{- with $own.dns.to }}
   to: {{- toYaml . | nindent 4 }}
   {{- end }}
+{{- with $own.mesh.ports }}
+- ports: {{- range . }}{{ printf "- {port: %v}" . | nindent 4 }}{{- end }}
+  {{- with $own.mesh.to }}
+  to: {{- toYaml . | nindent 4 }}
+  {{- end }}
+{{- end }}
 {{- end }}
 
 {{/* The rules of a network policy that reach a bucket; called with {backend, store, own, hasSecret}. The ports are those of `own`, or else that of the

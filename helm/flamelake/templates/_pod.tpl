@@ -80,7 +80,7 @@ spec:
         - --log.url=file:///data/log
         {{- end }}
         {{- /* Half of the time for what is in memory, the rest for requests in flight. */}}
-        {{- if and (has $w.target (list "all" "ingester" "write")) (not (include "flamelake.shutdownTimeout" $root)) }}
+        {{- if and (include "flamelake.hasIngester" $w) (not (include "flamelake.shutdownTimeout" $root)) }}
         - --ingester.shutdown-timeout={{ div (sub (int $w.terminationGracePeriodSeconds) (int $w.preStopSleepSeconds)) 2 }}s
         {{- end }}
         {{- if include "flamelake.awaitsUpgradeFrom08" . }}

@@ -7,6 +7,28 @@ another client has changed. The StatefulSets therefore use OnDelete, and a hook 
 {{- if and .Values.architecture.zones .Values.architecture.zoneRollout.enabled (eq $ingester.updateStrategy "RollingUpdate") }}yes{{ end -}}
 {{- end }}
 
+{{/* The annotations of an object whose health must not hold up the zones. Argo CD starts a sync wave only when all earlier ones are healthy.
+It calls a CronJob degraded after a failed run, and an autoscaler as long as it lacks metrics. */}}
+{{- define "flamelake.waveAfterZones" -}}
+{{- with .Values.architecture.zones }}annotations: {argocd.argoproj.io/sync-wave: {{ len . | quote }}}{{ end -}}
+{{- end }}
+
+{{/* kubectl supports only clusters within one minor version of its own, so its tag follows the cluster. The first image is that of 1.28. */}}
+{{- define "flamelake.kubectlImage" -}}
+{{- $image := deepCopy .Values.architecture.zoneRollout.image -}}
+{{- if and (kindIs "map" $image) (not $image.tag) -}}
+{{- $_ := set $image "tag" (printf "v1.%d.0" (max 28 (semver .Capabilities.KubeVersion.Version).Minor)) -}}
+{{- end -}}
+{{- include "flamelake.otherImage" (dict "root" . "image" $image) -}}
+{{- end }}
+
+{{/* The labels of a pod that runs kubectl. Without the name label, the network policy does not select it, so it can reach the API server.
+Called with {root, component}. */}}
+{{- define "flamelake.kubectlLabels" -}}
+{{- $own := dict "app.kubernetes.io/instance" .root.Release.Name "app.kubernetes.io/component" .component -}}
+{{- merge $own (default dict .root.Values.architecture.zoneRollout.podLabels) | toYaml -}}
+{{- end }}
+
 {{/* The value of the label flamelake/revision, which changes whenever the pod of a workload does. Called with {root, name, w}. */}}
 {{- define "flamelake.revision" -}}
 {{- printf "r%s" (include "flamelake.pod" (pick . "root" "name" "w") | sha256sum | trunc 12) -}}
@@ -16,7 +38,7 @@ another client has changed. The StatefulSets therefore use OnDelete, and a hook 
 Called with {root, restartPolicy, steps: [{name, args}]}. */}}
 {{- define "flamelake.kubectlPod" -}}
 {{- $root := .root -}}{{- $rollout := $root.Values.architecture.zoneRollout -}}
-{{- $common := dict "image" (include "flamelake.otherImage" (dict "root" $root "image" $rollout.image))
+{{- $common := dict "image" (include "flamelake.kubectlImage" $root)
   "securityContext" $root.Values.flamelake.securityContext "resources" $rollout.resources "terminationMessagePolicy" "FallbackToLogsOnError"
   "volumeMounts" (list (dict "name" "token" "mountPath" "/var/run/secrets/kubernetes.io/serviceaccount" "readOnly" true)) -}}
 {{- $containers := list -}}
@@ -57,9 +79,9 @@ spec:
   ttlSecondsAfterFinished: 86400
   template:
     metadata:
-      # Without the name label, the network policy does not select this pod, so it can reach the API server.
-      labels:
-        app.kubernetes.io/instance: {{ .root.Release.Name }}
-        app.kubernetes.io/component: zones
+      labels: {{- include "flamelake.kubectlLabels" (dict "root" .root "component" "zones") | nindent 8 }}
+      {{- with .root.Values.architecture.zoneRollout.podAnnotations }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec: {{- include "flamelake.kubectlPod" (dict "root" .root "restartPolicy" "OnFailure" "steps" .steps) | nindent 6 }}
 {{- end }}

@@ -47,6 +47,7 @@ metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
   labels: {{- include "flamelake.labels" . | nindent 4 }}
+  {{- include "flamelake.waveAfterZones" . | nindent 2 }}
 spec:
   schedule: {{ quote $own.schedule }}
   {{- if .Values.architecture.stopped }}
@@ -69,6 +70,7 @@ metadata:
   name: {{ include "flamelake.fullname" . }}-restore
   namespace: {{ .Release.Namespace }}
   labels: {{- include "flamelake.labels" . | nindent 4 }}
+  {{- include "flamelake.waveAfterZones" . | nindent 2 }}
 spec:
   schedule: "@yearly"
   suspend: true

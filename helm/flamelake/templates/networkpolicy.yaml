@@ -65,7 +65,7 @@ spec:
       ports: [{port: 4041}{{ if .Values.canary.enabled }}, {port: 4043}{{ end }}{{ if .Values.etcd.enabled }}, {port: 2381}{{ end }}]
     {{- end }}
   egress:
-    {{- include "flamelake.dnsEgress" . | nindent 4 }}
+    {{- include "flamelake.platformEgress" . | nindent 4 }}
     - to: {{ $same }}
     {{- if and (not (has $backend (list "filesystem" "in-memory"))) (not .Values.trial.s3.enabled) }}
     {{- include "flamelake.bucketEgress" (dict "backend" $backend "store" (dig "storage" $backend dict $config) "own" $own.storage "hasSecret" (include "flamelake.storageSecret" .)) | nindent 4 }}

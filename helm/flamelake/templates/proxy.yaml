@@ -49,7 +49,7 @@ spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       {{- include "flamelake.placement" (dict "root" .) | nindent 6 }}
-      securityContext: {{- toYaml (merge (dict "runAsUser" 101 "runAsGroup" 101 "fsGroup" 101) (deepCopy .Values.flamelake.podSecurityContext)) | nindent 8 }}
+      securityContext: {{- toYaml .Values.flamelake.podSecurityContext | nindent 8 }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname

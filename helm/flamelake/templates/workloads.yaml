@@ -22,8 +22,8 @@ metadata:
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  {{- if not $w.autoscaling.enabled }}
-  replicas: {{ $w.replicaCount }}
+  {{- with include "flamelake.replicas" $pod }}
+  {{ . }}
   {{- end }}
   selector:
     matchLabels:
@@ -144,27 +144,9 @@ spec:
       {{- include "flamelake.selector" $root | nindent 6 }}
       app.kubernetes.io/component: {{ $name }}
 {{- end }}
-{{- if $w.autoscaling.enabled }}
+{{- if and $w.autoscaling.enabled (not $w.autoscaling.external) }}
 ---
-apiVersion: autoscaling/v2
-kind: HorizontalPodAutoscaler
-metadata:
-  name: {{ $full }}
-  namespace: {{ $root.Release.Namespace }}
-  labels: {{- include "flamelake.labels" $root | nindent 4 }}
-spec:
-  scaleTargetRef: {apiVersion: apps/v1, kind: {{ $w.kind }}, name: {{ $full }}}
-  minReplicas: {{ $w.autoscaling.minReplicas }}
-  maxReplicas: {{ $w.autoscaling.maxReplicas }}
-  metrics:
-    {{- with $w.autoscaling.targetCPUUtilizationPercentage }}
-    - type: Resource
-      resource: {name: cpu, target: {type: Utilization, averageUtilization: {{ . }}}}
-    {{- end }}
-    {{- with $w.autoscaling.metrics }}{{ toYaml . | nindent 4 }}{{ end }}
-  {{- with $w.autoscaling.behavior }}
-  behavior: {{- toYaml . | nindent 4 }}
-  {{- end }}
+{{ include "flamelake.autoscaler" $pod }}
 {{- end }}
 {{- end }}
 {{- if .Values.serviceAccount.create }}

@@ -6,7 +6,7 @@
 {{- range $name, $w := fromYaml (include "flamelake.workloads" .) }}{{ if $w.zone }}{{ $_ := set $zoned $name $w }}{{ end }}{{ end }}
 {{- if $zoned }}
 {{- $count := 0 }}{{ $budget := dict }}
-{{- range $zoned }}{{ $count = add $count (int .replicaCount) }}{{ $budget = .podDisruptionBudget }}{{ end }}
+{{- range $zoned }}{{ $count = add $count (ternary .autoscaling.maxReplicas .replicaCount .autoscaling.enabled) }}{{ $budget = .podDisruptionBudget }}{{ end }}
 {{- if and $budget.enabled (gt (int $count) 1) }}
 ---
 apiVersion: policy/v1
@@ -52,12 +52,11 @@ kind: Pod
 metadata:
   name: {{ $full }}-test-zone-{{ $zone.name }}-is-updated
   namespace: {{ $root.Release.Namespace }}
-  labels:
-    app.kubernetes.io/instance: {{ $root.Release.Name }}
-    app.kubernetes.io/component: test
+  labels: {{- include "flamelake.kubectlLabels" (dict "root" $root "component" "test") | nindent 4 }}
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation
+    {{- with $root.Values.architecture.zoneRollout.podAnnotations }}{{ toYaml . | nindent 4 }}{{ end }}
 {{- $args := list "wait" (printf "--for=jsonpath={.status.updatedReplicas}=%d" (int $w.replicaCount)) "--timeout=10s" (printf "statefulset/%s" $set) }}
 spec: {{- include "flamelake.kubectlPod" (dict "root" $root "restartPolicy" "Never" "steps" (list (dict "name" "test" "args" $args))) | nindent 2 }}
 {{- end }}

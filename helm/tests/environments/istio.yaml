@@ -12,5 +12,10 @@ flamelake:
   podAnnotations:
     traffic.sidecar.istio.io/excludeInboundPorts: "4041,9095"
     traffic.sidecar.istio.io/excludeOutboundPorts: "2379,9095"
-networkPolicy: {enabled: true}
+networkPolicy:
+  enabled: true
+  # The proxies get their configuration and certificates from istiod.
+  mesh:
+    ports: [15012]
+    to: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: istio-system}}}]
 tests: {thenPost: "http://127.0.0.1:15020/quitquitquit"}

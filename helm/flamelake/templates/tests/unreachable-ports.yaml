@@ -26,7 +26,7 @@ spec:
   podSelector: {matchLabels: {{ toJson $outsider }}}
   policyTypes: [Egress]
   egress:
-    {{- include "flamelake.dnsEgress" . | nindent 4 }}
+    {{- include "flamelake.platformEgress" . | nindent 4 }}
     - to: [{podSelector: {matchLabels: {flamelake/server: {{ quote .Release.Name }}}}}]
 ---
 # Without --logs, Helm prints only the name of a failed pod. The pod stays out of service meshes, whose proxies accept every connection.
