@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the chart on a real Kubernetes node (scripts/lib/kube-node.sh), and runs the scenarios of kubernetes/installations.py.
-# Arguments, or the variable SCENARIOS, select scenarios: manual, upgrade, single, trial, cluster, profiler, deaths, teams, policy, mtls.
+# Arguments, or the variable SCENARIOS, select scenarios: manual, upgrade, single, trial, cluster, profiler, deaths, teams, policy, mtls, autoscaling.
 # FLAMELAKE_BIN: the server, which goes into the image. FLAMELAKE_PREVIOUS: the server of the last release, which is otherwise built.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -22,7 +22,7 @@ scripts/lib/install-tools.sh prometheus
 scripts/lib/install-tools.sh gateway
 tools="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}"
 versitygw="$tools/versitygw"
-if is_selected manual upgrade trial cluster policy mtls; then
+if is_selected manual upgrade trial cluster policy mtls autoscaling; then
   scripts/lib/install-tools.sh s3
   [ -x "$versitygw" ] || exec python3 scripts/lib/skips.py report tool kubernetes-test "versitygw is missing, and building it requires Go"
 fi
@@ -55,9 +55,12 @@ if is_selected upgrade; then
   import_server $previous_tag "$previous/flamelake"
   charts+=("$previous/helm/flamelake")
 fi
+# The tag of kubectl depends on the version of Kubernetes.
+version="$($node run kubectl get node node '--output=jsonpath={.status.nodeInfo.kubeletVersion}')"
 list_images() {
-  $node run helm template "$1" --values "$1/values-trial.yaml" --values "$1/values-zones.yaml" \
-    --set-json 'externalEtcd.endpoints=[]' --set "global.imageRegistry=$registry,trial.etcd.replicaCount=3,gateway.enabled=true" | sed -n 's/^ *image: //p'
+  $node run helm template "$1" "--kube-version=$version" --values "$1/values-trial.yaml" --values "$1/values-zones.yaml" \
+    --set-json 'externalEtcd.endpoints=[]' --set storage.s3.bucketName=,storage.s3.region= \
+    --set "global.imageRegistry=$registry,trial.etcd.replicaCount=3,gateway.enabled=true" | sed -n 's/^ *image: //p'
 }
 others="$(for chart in "${charts[@]}"; do list_images "$chart" || exit; done | sort -u)"
 for image in $others; do

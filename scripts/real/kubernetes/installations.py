@@ -9,6 +9,7 @@ import tempfile
 import traceback
 from collections.abc import Callable
 
+from autoscaling import autoscaling
 from chart_runbooks import RULES, environment, manual_block, run_runbooks
 from closed_ports import mtls, policy
 from controllers import enforced_policies
@@ -151,7 +152,7 @@ def lose_etcd_volumes(release: Release, ledger: Ledger) -> None:
 
 
 def main() -> int:
-    known = (manual, upgrade, single, trial, cluster, profiler, deaths, teams, policy, mtls)
+    known = (manual, upgrade, single, trial, cluster, profiler, deaths, teams, policy, mtls, autoscaling)
     scenarios: dict[str, Callable[[Release], None]] = {scenario.__name__: scenario for scenario in known}
     names = sys.argv[1:] or list(scenarios)
     if unknown := set(names) - set(scenarios):
