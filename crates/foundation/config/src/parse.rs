@@ -19,6 +19,12 @@ pub trait ConfigValueType: Sized {
     /// Parses a value. `None` if the text is invalid.
     fn from_text(text: &str) -> Option<Self>;
 
+    /// Tells a value that it was read from `file`, so that it can read that file again.
+    #[must_use]
+    fn read_from(self, _file: &str) -> Self {
+        self
+    }
+
     /// Says where an invalid text is wrong, for a value that an error must not quote.
     fn locate_mistake(_text: &str) -> Option<String> {
         None
@@ -140,6 +146,10 @@ impl ConfigValueType for Secret {
 
     fn from_text(text: &str) -> Option<Self> {
         Some(Secret::new(text))
+    }
+
+    fn read_from(self, file: &str) -> Self {
+        self.with_file(file.into())
     }
 
     fn to_text(&self) -> String {

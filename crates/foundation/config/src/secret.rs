@@ -1,18 +1,41 @@
 //! Secret values, and the masking of credentials in URLs.
 
-use std::fmt;
+use std::path::PathBuf;
+use std::{fmt, io};
+
+use crate::text_file::{read_text, trim_blank_lines};
 
 /// A password or key. `Debug` and `Display` print asterisks, and only [`Secret::expose`] reveals it.
 #[derive(Clone, Default, PartialEq, Eq, serde::Deserialize)]
 #[serde(transparent)]
-pub struct Secret(String);
+pub struct Secret(String, #[serde(skip)] Option<PathBuf>);
 
 pub(crate) const MASK: &str = "********";
 
 impl Secret {
     /// Wraps `text` as a secret.
     pub fn new(text: impl Into<String>) -> Self {
-        Self(text.into())
+        Self(text.into(), None)
+    }
+
+    /// Records that the secret was read from `file`.
+    pub(crate) fn with_file(self, file: PathBuf) -> Self {
+        Self(self.0, Some(file))
+    }
+
+    /// Reads the secret's file again, so that a renewed credential is used. A secret without a file stays as it is.
+    pub fn reread(&self) -> io::Result<Self> {
+        let Some(file) = &self.1 else { return Ok(self.clone()) };
+        match trim_blank_lines(&read_text(file)?) {
+            // The file is probably being rewritten.
+            "" if !self.is_empty() => Err(io::Error::new(io::ErrorKind::InvalidData, "the file is empty")),
+            text => Ok(Self(text.to_owned(), self.1.clone())),
+        }
+    }
+
+    /// Like [`reread`](Self::reread), but returns this version if the file cannot be read. Call it for each request or connection.
+    pub fn latest(&self) -> Self {
+        self.reread().unwrap_or_else(|_| self.clone())
     }
 
     /// The secret itself. Call it only where the secret is used.
@@ -95,6 +118,18 @@ fn masked_query(query: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_secret_follows_its_file_but_not_into_emptiness() {
+        let file = std::env::temp_dir().join(format!("flamelake-secret-{}", std::process::id()));
+        let secret = Secret::new("old").with_file(file.clone());
+        for (text, latest) in [("new\n", "new"), ("\n", "old")] {
+            std::fs::write(&file, text).unwrap();
+            assert_eq!(secret.latest().expose(), latest);
+        }
+        std::fs::remove_file(&file).unwrap();
+        assert!(secret.reread().is_err());
+    }
 
     #[test]
     fn urls_are_shown_without_their_passwords() {

@@ -151,7 +151,8 @@ impl ConfiguredValues {
     pub fn get<T: ConfigValueType>(&self, key: &str, default: T) -> Result<T, ConfigError> {
         let Some(given) = self.given.get(key) else { return Ok(default) };
         let text = given.read()?;
-        T::from_text(&text).ok_or_else(|| ConfigError::BadValue {
+        let value = T::from_text(&text).map(|value| if given.in_file { value.read_from(&given.text) } else { value });
+        value.ok_or_else(|| ConfigError::BadValue {
             key: key.to_owned(),
             given: match T::locate_mistake(&text) {
                 Some(place) => format!("wrong ({place})"),

@@ -19,8 +19,8 @@ flamelake_config::section! {
         /// URL of the web UI as browsers see it, for example `https://profiles.example.org`. Register it at the provider as redirect URL,
         /// followed by `/auth/callback`.
         "auth.oidc.external-url" => pub external_url: String = String::new(),
-        /// PEM file with the CA certificates that the provider's certificate is checked against. It is read at startup. Empty: the CA
-        /// certificates of the machine.
+        /// PEM file with the CA certificates that the provider's certificate is checked against. Empty: the CA certificates of the
+        /// machine.
         "auth.oidc.tls-ca-path" => pub tls_ca_path: String = String::new(),
         /// Scopes to request from the provider; `openid` is always added. Empty: `openid`, `profile` and `email`, and also `groups` if the
         /// provider lists that scope.

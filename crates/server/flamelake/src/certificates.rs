@@ -20,8 +20,8 @@ struct Certificates {
     /// `flamelake_reloaded_file_good` uses the same values.
     ports: Vec<(&'static str, Arc<ListenerTlsAcceptor>)>,
     peers: Option<Arc<PeerTlsConnector>>,
-    /// The validity periods of the certificates that are read only at startup, each with its value of the metric label `file`.
-    fixed: Vec<(&'static str, Validities)>,
+    /// The certificates for etcd, the bucket and the sign-on provider: the value of the metric label `file`, the path and the use.
+    clients: Vec<(&'static str, String, CertificateKind)>,
     start: IntGaugeVec,
     expiry: IntGaugeVec,
 }
@@ -31,7 +31,7 @@ pub(crate) fn register(settings: &ServerSettings, tls: &Tls, registry: &Registry
     let certificates = Certificates {
         ports: tls.ports_with_files(),
         peers: tls.connector_with_files(),
-        fixed: read_startup_files(settings),
+        clients: list_client_files(settings),
         start: IntGaugeVec::named(
             "flamelake_certificate_start_timestamp_seconds",
             "From when the certificate of flamelake_certificate_expiry_timestamp_seconds is valid, in Unix seconds.",
@@ -46,20 +46,13 @@ pub(crate) fn register(settings: &ServerSettings, tls: &Tls, registry: &Registry
     register_metrics_collector(registry, Box::new(certificates));
 }
 
-/// Reads the certificates for etcd, the bucket and the sign-on provider. Errors are ignored here, because the client that uses a file
-/// reports them.
-fn read_startup_files(settings: &ServerSettings) -> Vec<(&'static str, Validities)> {
+fn list_client_files(settings: &ServerSettings) -> Vec<(&'static str, String, CertificateKind)> {
     let etcd = &settings.ring.etcd;
-    let bucket = &settings.storage.s3.tls_ca_path;
-    let of = |path: &str, used_as: CertificateKind| -> Validities {
-        let validity = CertificateValidity::from_file(Path::new(path), used_as).ok().flatten();
-        validity.map(|validity| (used_as, validity)).into_iter().collect()
-    };
     vec![
-        ("tls-etcd", of(&etcd.tls_cert_path, CertificateKind::Own)),
-        ("tls-etcd", of(&etcd.tls_ca_path, CertificateKind::Authorities)),
-        ("tls-bucket", of(bucket, CertificateKind::Authorities)),
-        ("tls-sign-on", of(&settings.sign_on.tls_ca_path, CertificateKind::Authorities)),
+        ("tls-etcd", etcd.tls_cert_path.clone(), CertificateKind::Own),
+        ("tls-etcd", etcd.tls_ca_path.clone(), CertificateKind::Authorities),
+        ("tls-bucket", settings.storage.s3.tls_ca_path.clone(), CertificateKind::Authorities),
+        ("tls-sign-on", settings.sign_on.tls_ca_path.clone(), CertificateKind::Authorities),
     ]
 }
 
@@ -67,7 +60,12 @@ impl Certificates {
     fn current(&self) -> Vec<(&'static str, Validities)> {
         let ports = self.ports.iter().map(|(name, port)| (*name, port.certificate_validity_periods()));
         let peers = self.peers.iter().map(|peers| ("tls-peers", peers.certificate_validity_periods()));
-        ports.chain(peers).chain(self.fixed.iter().cloned()).collect()
+        // Errors are ignored here, because the client that uses a file reports them.
+        let clients = self.clients.iter().filter_map(|(name, path, used_as)| {
+            let validity = CertificateValidity::from_file(Path::new(path), *used_as).ok()??;
+            Some((*name, vec![(*used_as, validity)]))
+        });
+        ports.chain(peers).chain(clients).collect()
     }
 }
 

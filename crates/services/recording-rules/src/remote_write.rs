@@ -84,6 +84,8 @@ fn request(samples: &[(&Labels, f64)], at_ms: i64) -> Bytes {
 pub(crate) struct RemoteWrite {
     http: reqwest::Client,
     url: reqwest::Url,
+    config: RecordingRulesConfig,
+    /// The headers at startup, which are used while a credential's file is invalid.
     headers: HeaderMap,
     tenant_header: Option<HeaderName>,
     timeout: Duration,
@@ -103,14 +105,21 @@ impl RemoteWrite {
         let tenant_header = tenant_header.map(|name| header_name("recording-rules.tenant-header", name)).transpose()?;
         let options = HttpOptions { needs_tls: url.scheme() == "https", ..HttpOptions::new(config.timeout) };
         let http = options.build_client().map_err(RulesConfigError::Client)?;
-        Ok(Self { http, url, headers: headers(config)?, tenant_header, timeout: config.timeout })
+        Ok(Self {
+            http,
+            url,
+            config: config.clone(),
+            headers: headers(config)?,
+            tenant_header,
+            timeout: config.timeout,
+        })
     }
 }
 
 fn headers(config: &RecordingRulesConfig) -> Result<HeaderMap, RulesConfigError> {
     const KEY: &str = "recording-rules.remote-write-headers";
     let mut headers = HeaderMap::new();
-    for line in config.headers.expose().lines().map(str::trim).filter(|line| !line.is_empty()) {
+    for line in config.headers.latest().expose().lines().map(str::trim).filter(|line| !line.is_empty()) {
         let (name, value) = line.split_once(':').ok_or(RulesConfigError::Header { key: KEY })?;
         let value = HeaderValue::from_str(value.trim()).map_err(|_| RulesConfigError::Header { key: KEY })?;
         headers.append(header_name(KEY, name.trim())?, secret(value));
@@ -119,10 +128,10 @@ fn headers(config: &RecordingRulesConfig) -> Result<HeaderMap, RulesConfigError>
         (true, true) => None,
         (false, true) => {
             use base64::Engine as _;
-            let pair = format!("{}:{}", config.username, config.password.expose());
+            let pair = format!("{}:{}", config.username, config.password.latest().expose());
             Some(format!("Basic {}", base64::engine::general_purpose::STANDARD.encode(pair)))
         }
-        (true, false) => Some(format!("Bearer {}", config.bearer_token.expose())),
+        (true, false) => Some(format!("Bearer {}", config.bearer_token.latest().expose())),
         (false, false) => return Err(RulesConfigError::ConflictingCredentials),
     };
     if let Some(authorization) = authorization {
@@ -148,7 +157,7 @@ fn secret(mut value: HeaderValue) -> HeaderValue {
 #[async_trait]
 impl Receiver for RemoteWrite {
     async fn write(&self, tenant: &TenantId, body: Bytes) -> Result<(), WriteError> {
-        let mut headers = self.headers.clone();
+        let mut headers = headers(&self.config).unwrap_or_else(|_| self.headers.clone());
         if let Some(name) = &self.tenant_header {
             let value = HeaderValue::from_str(tenant.as_str()).expect("a tenant id is plain ASCII");
             headers.insert(name.clone(), value);

@@ -157,7 +157,8 @@ impl Github {
 
     async fn token(&self, operation: &'static str, form: &[(&str, &str)]) -> Result<Session, StatusError> {
         let url = join_segments(&self.url, &["login", "oauth", "access_token"]);
-        let own = [("client_id", self.client_id.as_str()), ("client_secret", self.client_secret.expose())];
+        let secret = self.client_secret.latest();
+        let own = [("client_id", self.client_id.as_str()), ("client_secret", secret.expose())];
         // GitHub accepts these form parameters as JSON too.
         let parameters: BTreeMap<&str, &str> = own.into_iter().chain(form.iter().copied()).collect();
         let request = self.http.post(url).header(header::ACCEPT, "application/json").json(&parameters);

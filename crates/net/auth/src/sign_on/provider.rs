@@ -26,7 +26,8 @@ const CACHE_LIFETIME: Duration = Duration::from_secs(3600);
 
 #[derive(Debug)]
 pub(super) struct Provider {
-    http: reqwest::Client,
+    /// The client, and the contents of `auth.oidc.tls-ca-path` with which it was built.
+    http: Mutex<(reqwest::Client, Option<Vec<u8>>)>,
     config: SignOnConfig,
     clock: SharedClock,
     cache: Mutex<Option<(Duration, Arc<ProviderInfo>)>>,
@@ -67,14 +68,34 @@ pub(super) struct AuthorizationRequest<'a> {
     pub(super) challenge: &'a str,
 }
 
+fn build_client(config: &SignOnConfig) -> anyhow::Result<reqwest::Client> {
+    let certificates = config.read_ca_certificates()?;
+    let needs_tls = config.issuer_url.starts_with("https:");
+    HttpOptions { certificates, needs_tls, ..HttpOptions::new(TIMEOUT) }.build_client().context(
+        "cannot set up TLS for single sign-on: install the package ca-certificates, or check auth.oidc.tls-ca-path",
+    )
+}
+
 impl Provider {
     pub(super) fn new(config: SignOnConfig, clock: SharedClock) -> anyhow::Result<Self> {
-        let certificates = config.read_ca_certificates()?;
-        let needs_tls = config.issuer_url.starts_with("https:");
-        let http = HttpOptions { certificates, needs_tls, ..HttpOptions::new(TIMEOUT) }.build_client().context(
-            "cannot set up TLS for single sign-on: install the package ca-certificates, or check auth.oidc.tls-ca-path",
-        )?;
+        let authorities = std::fs::read(&config.tls_ca_path).ok();
+        let http = Mutex::new((build_client(&config)?, authorities));
         Ok(Self { http, config, clock, cache: Mutex::default() })
+    }
+
+    /// Returns a client with the newest valid CA certificates.
+    fn http(&self) -> reqwest::Client {
+        let authorities = std::fs::read(&self.config.tls_ca_path).ok();
+        let mut http = self.http.lock();
+        if http.1 != authorities {
+            match build_client(&self.config) {
+                Ok(client) => *http = (client, authorities),
+                Err(error) => {
+                    tracing::warn!(error = format!("{error:#}"), "the last valid CA certificates stay in use")
+                }
+            }
+        }
+        http.0.clone()
     }
 
     pub(super) fn groups_claim(&self) -> &str {
@@ -111,7 +132,7 @@ impl Provider {
         if claims.is_incomplete(claim)
             && let Some(url) = info.metadata.userinfo_endpoint.as_ref().filter(|_| !tokens.access_token.is_empty())
         {
-            let more = self.fetch_json(self.http.get(url).bearer_auth(&tokens.access_token)).await;
+            let more = self.fetch_json(self.http().get(url).bearer_auth(&tokens.access_token)).await;
             let more: Map<String, Value> = more.with_context(|| {
                 format!("the ID token lacks the claim {claim} or its verification, and the request to the userinfo endpoint failed")
             })?;
@@ -122,29 +143,29 @@ impl Provider {
     }
 
     async fn exchange(&self, metadata: &Metadata, code: &str, verifier: &str) -> anyhow::Result<TokenResponse> {
-        let secret = self.config.client_secret.expose();
+        let secret = self.config.client_secret.latest();
+        let secret = secret.expose();
         let methods = &metadata.token_endpoint_auth_methods_supported;
         let by_header = methods.is_empty() || methods.iter().any(|method| method == "client_secret_basic");
         let by_header = by_header && !secret.is_empty();
-        let mut request = self.http.post(&metadata.token_endpoint);
+        let mut request = self.http().post(&metadata.token_endpoint);
         if by_header {
             let encoded = |text: &str| url::form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
             request = request.basic_auth(encoded(&self.config.client_id), Some(encoded(secret)));
         }
-        let form = self.token_form(code, verifier, !by_header);
+        let form = self.token_form(code, verifier, (!by_header).then_some(secret));
         let request = request.header(header::CONTENT_TYPE, "application/x-www-form-urlencoded").body(form);
         self.fetch_json(request).await.context("cannot exchange the authorization code for an ID token")
     }
 
-    fn token_form(&self, code: &str, verifier: &str, with_client: bool) -> String {
+    fn token_form(&self, code: &str, verifier: &str, client_secret: Option<&str>) -> String {
         let mut form = Serializer::new(String::new());
         form.append_pair("grant_type", "authorization_code")
             .append_pair("code", code)
             .append_pair("redirect_uri", &self.redirect_url())
             .append_pair("code_verifier", verifier);
-        if with_client {
+        if let Some(secret) = client_secret {
             form.append_pair("client_id", &self.config.client_id);
-            let secret = self.config.client_secret.expose();
             if !secret.is_empty() {
                 form.append_pair("client_secret", secret);
             }
@@ -199,13 +220,13 @@ impl Provider {
         let now = self.clock.monotonic();
         let issuer = self.config.issuer_url.trim_end_matches('/');
         let metadata: Metadata =
-            self.fetch_json(self.http.get(format!("{issuer}/.well-known/openid-configuration"))).await?;
+            self.fetch_json(self.http().get(format!("{issuer}/.well-known/openid-configuration"))).await?;
         ensure!(
             metadata.issuer.trim_end_matches('/') == issuer,
             "the OpenID Connect sign-on provider reports its issuer URL as {}, but auth.oidc.issuer-url is {issuer}. The two must match: check the reported URL, and set auth.oidc.issuer-url to it",
             metadata.issuer
         );
-        let keys = self.fetch_json(self.http.get(&metadata.jwks_uri)).await?;
+        let keys = self.fetch_json(self.http().get(&metadata.jwks_uri)).await?;
         let info = Arc::new(ProviderInfo { metadata, keys });
         *self.cache.lock() = Some((now, Arc::clone(&info)));
         Ok(info)

@@ -12,14 +12,14 @@ use crate::error::MemberStoreError;
 /// The keep-alive interval. Etcd closes connections that ping more often than every 5 s.
 const PING_EVERY: Duration = Duration::from_secs(10);
 
-/// Validated connection settings, with the TLS files already loaded.
+/// Validated connection settings. Each new connection reads the password and the TLS files again, so that they can be renewed.
 #[derive(Clone)]
 pub(super) struct Settings {
     endpoints: Vec<String>,
     user: Option<(String, Secret)>,
+    /// The TLS files as they were at startup.
     tls: Option<TlsOptions>,
-    /// The same certificates, for requests that are not gRPC. `None` if the HTTP client cannot use them.
-    http_certificates: Option<HttpClientCertificates>,
+    config: EtcdConfig,
     timeout: Duration,
 }
 
@@ -43,8 +43,7 @@ impl Settings {
         if tls.is_some() && config.endpoints.iter().any(|endpoint| endpoint.starts_with("http://")) {
             return invalid("ring.etcd.endpoints has an http:// URL, but ring.etcd.tls-* asks for TLS: use https://");
         }
-        let http_certificates = http_certificates(config);
-        Ok(Self { endpoints: config.endpoints.clone(), user, tls, http_certificates, timeout: config.timeout })
+        Ok(Self { endpoints: config.endpoints.clone(), user, tls, config: config.clone(), timeout: config.timeout })
     }
 
     /// Whether a user name is configured.
@@ -65,9 +64,9 @@ impl Settings {
         addresses.map(|address| format!("{scheme}://{}", address.trim_end_matches('/'))).collect()
     }
 
-    /// The certificates for requests to those URLs.
+    /// The certificates for requests to those URLs. `None` if the HTTP client cannot use them.
     pub(super) fn http_certificates(&self) -> Option<HttpClientCertificates> {
-        self.http_certificates.clone()
+        http_certificates(&self.config)
     }
 
     /// The timeout for one request, and for connecting.
@@ -85,12 +84,20 @@ impl Settings {
             // An etcd node that has lost contact with the majority may have stale data, so it must not answer requests.
             .with_require_leader(true)
             .with_auto_token_refresh(true);
-        if let Some(tls) = &self.tls {
-            options = options.with_tls(tls.clone());
+        if let Some(at_startup) = &self.tls {
+            options = options.with_tls(tls(&self.config).unwrap_or_else(|_| at_startup.clone()));
         }
         let endpoint = [&self.endpoints[endpoint]];
         let Some((name, password)) = &self.user else { return Client::connect(endpoint, Some(options)).await };
-        match Client::connect(endpoint, Some(options.clone().with_user(name, password.expose()))).await {
+        let log_in =
+            |password: &Secret| Client::connect(endpoint, Some(options.clone().with_user(name, password.expose())));
+        let latest = password.latest();
+        let mut connected = log_in(&latest).await;
+        // A new password may not be valid yet, or belong to a new user, whose name needs a restart.
+        if connected.is_err() && latest != *password {
+            connected = log_in(password).await;
+        }
+        match connected {
             // Authentication is disabled in etcd, or not enabled yet, so connect without credentials.
             Err(error) if super::has_message(&error, "authentication is not enabled") => {
                 Client::connect(endpoint, Some(options)).await

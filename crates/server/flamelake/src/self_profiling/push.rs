@@ -31,7 +31,7 @@ pub(crate) struct ProcessLabels {
 
 /// The task that takes and pushes the profiles.
 pub(crate) struct Pusher {
-    client: PushClient,
+    config: SelfProfilingConfig,
     interval: Duration,
     origin: ProcessLabels,
     cpu: Arc<CpuProfiler>,
@@ -59,10 +59,10 @@ impl Pusher {
             &["outcome"],
         )
         .exported_to(registry);
-        let client = PushClient::new(&config.push_url, &config.push_tenant, &config.push_token)?;
+        open_client(config)?;
         let interval = config.interval();
         let last_error = String::new();
-        Ok(Some(Self { client, interval, origin, cpu, clock, pushed, last_error }))
+        Ok(Some(Self { config: config.clone(), interval, origin, cpu, clock, pushed, last_error }))
     }
 
     /// Pushes profiles until `stop` is cancelled.
@@ -101,7 +101,7 @@ impl Pusher {
         if series.is_empty() {
             return Ok(());
         }
-        match tokio::time::timeout(self.interval, self.client.push(series)).await {
+        match tokio::time::timeout(self.interval, open_client(&self.config)?.push(series)).await {
             Ok(answer) => answer,
             Err(_) => anyhow::bail!("the server at self-profiling.push-url did not respond within {:?}", self.interval),
         }
@@ -117,4 +117,9 @@ impl Pusher {
         ];
         push::build_push_series(labels, raw_profile, Uuid::from_u128(self.clock.random()))
     }
+}
+
+/// Each push has its own client, so that it has the token's newest version.
+fn open_client(config: &SelfProfilingConfig) -> anyhow::Result<PushClient> {
+    PushClient::new(&config.push_url, &config.push_tenant, &config.push_token.latest())
 }

@@ -35,8 +35,9 @@ const PACE: Duration = Duration::from_secs(60);
 /// What all senders of a process share.
 #[derive(Debug)]
 pub(crate) struct Outbox {
-    /// The receivers of `findings.webhook-url`.
+    /// The receivers of `findings.webhook-url` at startup.
     webhook: Vec<Receiver>,
+    config: FindingsConfig,
     link: Option<Url>,
     /// Whether a link must name its tenant.
     has_tenants: bool,
@@ -52,7 +53,21 @@ impl Outbox {
             post::check_ca_certificates().map_err(FindingsConfigError::Client)?;
         }
         let link = parse_url("findings.link-url", &config.link_url)?;
-        Ok(Self { webhook, link, has_tenants, pace: PACE.min(config.interval), queues: Queues::default() })
+        Ok(Self {
+            webhook,
+            config: config.clone(),
+            link,
+            has_tenants,
+            pace: PACE.min(config.interval),
+            queues: Queues::default(),
+        })
+    }
+
+    /// Returns the receivers of `findings.webhook-url`, whose file may have changed.
+    fn list_webhook(&self) -> Vec<Receiver> {
+        let urls = self.config.webhook_url.latest();
+        Receiver::from_webhook("findings.webhook-url", urls.expose(), &self.config.webhook_format)
+            .unwrap_or_else(|_| self.webhook.clone())
     }
 
     /// Returns the URL at which the web UI shows the profiles behind a finding.

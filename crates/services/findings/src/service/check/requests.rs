@@ -21,8 +21,10 @@ const ANSWER_BYTES_MAX: usize = 4 << 20;
 /// The Prometheus server that is queried for request counts.
 #[derive(Clone)]
 pub(crate) struct Prometheus {
+    /// The URL at startup.
     url: Url,
-    authorization: Option<HeaderValue>,
+    configured_url: flamelake_config::Secret,
+    token: flamelake_config::Secret,
     tenant: String,
 }
 
@@ -38,16 +40,25 @@ impl Prometheus {
         let parse = |key, text: &str| HeaderValue::from_str(text).map_err(|_| FindingsConfigError::Header { key });
         let token = config.prometheus_bearer_token.expose().trim();
         let tenant = config.prometheus_tenant.trim().to_owned();
-        let mut bearer = parse("findings.prometheus-bearer-token", &format!("Bearer {token}"))?;
-        bearer.set_sensitive(true);
+        parse("findings.prometheus-bearer-token", token)?;
         parse("findings.prometheus-tenant", &tenant)?;
         let url = parse_url("findings.prometheus-url", config.prometheus_url.expose())?;
-        Ok(url.map(|url| Self { url, authorization: (!token.is_empty()).then_some(bearer), tenant }))
+        Ok(url.map(|url| Self {
+            url,
+            configured_url: config.prometheus_url.clone(),
+            token: config.prometheus_bearer_token.clone(),
+            tenant,
+        }))
     }
 
     fn list_headers(&self, tenant: &str) -> HeaderMap {
-        let mut headers: HeaderMap =
-            self.authorization.clone().map(|value| (AUTHORIZATION, value)).into_iter().collect();
+        let mut headers = HeaderMap::new();
+        let token = self.token.latest();
+        let token = Some(token.expose().trim()).filter(|token| !token.is_empty());
+        if let Some(mut bearer) = token.and_then(|token| HeaderValue::from_str(&format!("Bearer {token}")).ok()) {
+            bearer.set_sensitive(true);
+            headers.insert(AUTHORIZATION, bearer);
+        }
         if let Some(name) =
             HeaderValue::from_str(&self.tenant.replace("$tenant", tenant)).ok().filter(|it| !it.is_empty())
         {
@@ -65,7 +76,8 @@ impl Prometheus {
         service: &str,
         span: TimeRange,
     ) -> Result<Vec<RequestRateSeries>, String> {
-        let mut url = self.url.clone();
+        let latest = parse_url("findings.prometheus-url", self.configured_url.latest().expose());
+        let mut url = latest.ok().flatten().unwrap_or_else(|| self.url.clone());
         url.set_path(&format!("{}/api/v1/query_range", url.path().trim_end_matches('/')));
         let seconds = [span.from_ms, span.until_ms, USAGE_HISTORY_STEP_MS]
             .map(|ms| (ms / USAGE_HISTORY_STEP_MS * USAGE_HISTORY_STEP_MS / 1000).to_string());

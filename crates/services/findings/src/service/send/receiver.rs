@@ -70,7 +70,7 @@ impl FindingsService {
     pub(super) async fn list_receivers(&self, tenant: &TenantId) -> Receivers {
         let limits = self.deps.limits.for_tenant(tenant);
         let reads_files = limits.findings_receivers.iter().any(|config| !config.url_file.is_empty());
-        let webhook = self.outbox.webhook.clone();
+        let webhook = self.outbox.list_webhook();
         let tenant = tenant.clone();
         let list = move || Receivers::list(&limits, webhook, &tenant);
         if !reads_files {
