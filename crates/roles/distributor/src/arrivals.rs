@@ -5,7 +5,7 @@ use flamelake_model::TenantId;
 use flamelake_wire::pushes::{Arrivals, PushOutcome};
 
 use crate::Distributor;
-use crate::error::DiscardReason::{InflightBytes, RateLimited, StoredBytesLimit, TenantRefused};
+use crate::error::DiscardReason::{InflightBytes, RateLimited, ServerFailure, StoredBytesLimit, TenantRefused};
 use crate::refusals::find_outcome;
 use crate::reports::ReportKind;
 
@@ -25,12 +25,14 @@ impl Distributor {
         let costs = &self.metrics.costs;
         let mut arrivals = Arrivals {
             accepted_ms: costs.list_last_pushes(tenant),
+            failed_ms: costs.list_last_failures(tenant),
             late: costs.list_late_profiles(tenant),
             ..Arrivals::default()
         };
         // The newest refusal comes last, and replaces the others.
         for refusal in self.metrics.refusals.for_tenant(tenant).into_iter().rev() {
             match (refusal.reason, find_outcome(&refusal)) {
+                (ServerFailure, _) => {}
                 (RateLimited | InflightBytes | StoredBytesLimit | TenantRefused, _) => {
                     arrivals.limited_ms = Some(refusal.time_ms);
                 }

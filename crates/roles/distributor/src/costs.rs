@@ -29,7 +29,15 @@ struct Entry {
     /// Whether a delete may have removed all profiles of the service since its last push.
     is_hidden: bool,
     last_push_ms: i64,
+    /// When the server last failed to store a profile of the service.
+    last_failure_ms: Option<i64>,
     late: LateArrivals,
+}
+
+impl Entry {
+    fn is_shown(&self) -> bool {
+        !self.is_hidden && self.totals.profiles > 0
+    }
 }
 
 /// What one profile adds to the costs of its service.
@@ -48,27 +56,45 @@ impl Costs {
 
     pub(crate) fn add(&self, tenant: &TenantId, service: &str, profile: AcceptedProfile) {
         let AcceptedProfile { start_ms, bytes, samples, took } = profile;
+        self.update(tenant, service, |entry, now_ms| {
+            entry.last_push_ms = now_ms;
+            entry.late.add(start_ms.unwrap_or(now_ms), now_ms);
+            entry.totals.profiles += 1;
+            entry.totals.bytes += bytes;
+            entry.totals.samples += samples;
+            entry.totals.decode_seconds += took.as_secs_f64();
+        });
+    }
+
+    /// Records that the server has failed to store a profile. The list of refusals is too short to keep this for every tenant in an outage.
+    pub(crate) fn add_failure(&self, tenant: &TenantId, service: &str) {
+        self.update(tenant, service, |entry, now_ms| entry.last_failure_ms = Some(now_ms));
+    }
+
+    fn update(&self, tenant: &TenantId, service: &str, edit: impl FnOnce(&mut Entry, i64)) {
         let services = self.tenants.get_or_create(tenant, HashMap::default);
         let mut services = services.lock();
         let name = if services.len() < SERVICES_MAX || services.contains_key(service) { service } else { OTHER };
         if !services.contains_key(name) {
             services.insert(name.to_owned(), Entry::default());
         }
-        let Some(Entry { totals: cost, is_hidden, last_push_ms, late }) = services.get_mut(name) else { return };
-        *is_hidden = false;
-        *last_push_ms = self.clock.unix_nanos() / 1_000_000;
-        late.add(start_ms.unwrap_or(*last_push_ms), *last_push_ms);
-        cost.profiles += 1;
-        cost.bytes += bytes;
-        cost.samples += samples;
-        cost.decode_seconds += took.as_secs_f64();
+        let Some(entry) = services.get_mut(name) else { return };
+        entry.is_hidden = false;
+        edit(entry, self.clock.unix_nanos() / 1_000_000);
+    }
+
+    /// Returns the time at which the server last failed to store a profile, for each service that it has failed.
+    pub(crate) fn list_last_failures(&self, tenant: &TenantId) -> BTreeMap<String, i64> {
+        let Some(services) = self.tenants.get(tenant) else { return BTreeMap::new() };
+        let services = services.lock();
+        services.iter().filter_map(|(name, entry)| Some((name.clone(), entry.last_failure_ms?))).collect()
     }
 
     /// Returns the time at which each service last pushed a profile that was accepted.
     pub(crate) fn list_last_pushes(&self, tenant: &TenantId) -> BTreeMap<String, i64> {
         let Some(services) = self.tenants.get(tenant) else { return BTreeMap::new() };
         let services = services.lock();
-        let shown = services.iter().filter(|(_, entry)| !entry.is_hidden);
+        let shown = services.iter().filter(|(_, entry)| entry.is_shown());
         shown.map(|(name, entry)| (name.clone(), entry.last_push_ms)).collect()
     }
 
@@ -94,7 +120,7 @@ impl Costs {
         let Some(services) = self.tenants.get(tenant) else { return Vec::new() };
         let named =
             |(name, entry): (&String, &Entry)| ServiceIngestionTotals { service_name: name.clone(), ..entry.totals };
-        let costs = services.lock().iter().filter(|(_, entry)| !entry.is_hidden).map(named).collect();
+        let costs = services.lock().iter().filter(|(_, entry)| entry.is_shown()).map(named).collect();
         sum_by_service(costs)
     }
 }

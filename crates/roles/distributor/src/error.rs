@@ -65,6 +65,8 @@ pub enum DiscardReason {
     TenantRefused,
     /// The label would create a tenant beyond `max_tenants_from_label`.
     TenantLimit,
+    /// The profile is valid, but no ingester has confirmed that it is stored.
+    ServerFailure,
 }
 
 impl DiscardReason {
@@ -98,6 +100,7 @@ impl DiscardReason {
             Self::InvalidTenant => "invalid_tenant",
             Self::TenantRefused => "tenant_refused",
             Self::TenantLimit => "tenant_limit",
+            Self::ServerFailure => "server_failure",
         }
     }
 
@@ -134,6 +137,9 @@ impl DiscardReason {
             Self::TenantLimit => {
                 "Raise max_tenants_from_label, create the tenant, or shorten the retention of unused tenants."
             }
+            Self::ServerFailure => {
+                "The fault is the server's, not the sender's. Agents that retry send these profiles again."
+            }
             Self::InflightBytes => {
                 "Repeat the push. If this happens often, add distributors or raise distributor.inflight-bytes-max."
             }
@@ -149,6 +155,7 @@ impl DiscardReason {
             | Self::InflightBytes => ErrorCode::ResourceExhausted,
             Self::TenantRefused => ErrorCode::PermissionDenied,
             Self::TenantLimit => ErrorCode::FailedPrecondition,
+            Self::ServerFailure => ErrorCode::Unavailable,
             _ => ErrorCode::InvalidArgument,
         }
     }
@@ -180,7 +187,7 @@ pub enum PushError {
     /// The request contains no profiles.
     #[error("no profiles received")]
     NoProfiles,
-    /// The ingester refused the push or failed. It is not counted as discarded, because a retry may succeed.
+    /// The ingester refused the push or failed. A retry may succeed.
     #[error("{0}")]
     Storage(StatusError),
     /// One tenant's part of a split request was refused. The code is one that agents do not retry.

@@ -1,15 +1,19 @@
 //! Records the outcome of processing each profile in the metrics, in `/api/v1/discarded`, and in the totals per service and per usage
-//! group. Most refusals of a whole request are recorded by the code that refuses it, not here.
+//! group. A valid profile counts as accepted only once an ingester has stored it. Most refusals of a whole request are recorded by the code that refuses it,
+//! not here.
 
 use std::borrow::Cow;
 use std::time::Duration;
 
+use flamelake_model::TenantId;
 use flamelake_tenant_rules::usage_group::UsageGroup;
 
+use crate::Distributor;
 use crate::costs::AcceptedProfile;
 use crate::error::{DiscardReason, PushError};
 use crate::metrics::Metrics;
 use crate::refusals::{self, DiscardReport};
+use crate::report::Outcome;
 use crate::request::Request;
 
 /// Why a profile is not stored.
@@ -74,7 +78,6 @@ impl ProfileStats {
         request: &Request,
         labels: &[(String, String)],
         outcome: Result<u64, &NotStored>,
-        took: Duration,
     ) {
         let tenant = &request.tenant;
         let service = refusals::service_name(labels);
@@ -91,14 +94,7 @@ impl ProfileStats {
             metrics.record_discarded(tenant, part);
         }
         let (reason, profiles, message) = match outcome {
-            Ok(samples) => {
-                metrics.record_samples(tenant, samples);
-                return metrics.costs.add(
-                    tenant,
-                    service,
-                    AcceptedProfile { start_ms: self.start_ms, bytes, samples, took },
-                );
-            }
+            Ok(samples) => return metrics.record_samples(tenant, samples),
             Err(NotStored::Dropped(all)) => (all.reason, all.profiles, &*all.message),
             // Do not count this profile here. If a request is too large, all its profiles are counted together when the request is refused.
             Err(NotStored::Refused(PushError::Rejected { reason: DiscardReason::BodySizeLimitExceeded, .. })) => return,
@@ -110,6 +106,68 @@ impl ProfileStats {
             && let Some(groups) = self.groups.or_else(|| request.usage.groups(labels))
         {
             metrics.record_usage_discarded(tenant, &groups, reason, bytes);
+        }
+    }
+}
+
+/// The profiles of a push that are on their way to the ingesters.
+pub(crate) struct SentProfiles<'a> {
+    distributor: &'a Distributor,
+    tenant: &'a TenantId,
+    /// The service and the cost of each profile in the request. `None` if the profile is not sent.
+    profiles: Vec<Option<(String, AcceptedProfile)>>,
+    sent_at: Duration,
+}
+
+impl<'a> SentProfiles<'a> {
+    /// A client that gives up after this time has waited for the server. An earlier one has merely gone away.
+    const PATIENCE: Duration = Duration::from_secs(2);
+
+    pub(crate) fn new(
+        distributor: &'a Distributor,
+        tenant: &'a TenantId,
+        profiles: Vec<Option<(String, AcceptedProfile)>>,
+    ) -> Self {
+        Self { distributor, tenant, profiles, sent_at: distributor.clock.monotonic() }
+    }
+
+    /// Counts each profile as accepted or failed. Clears the error of a profile without samples, because nothing is lost with it.
+    pub(crate) fn count(mut self, outcomes: &mut [Outcome]) {
+        let now_ms = self.distributor.clock.unix_nanos() / 1_000_000;
+        for (sent, outcome) in std::mem::take(&mut self.profiles).into_iter().zip(outcomes) {
+            let Some((service, cost)) = sent else { continue };
+            match outcome {
+                Ok(()) => {
+                    self.distributor.metrics.costs.add(self.tenant, &service, cost);
+                    self.distributor.usage_meter().record_usage(now_ms, self.tenant, &service, |work| {
+                        work.profiles += 1;
+                        work.bytes += cost.bytes;
+                    });
+                }
+                Err(_) if cost.samples == 0 => *outcome = Ok(()),
+                Err(error) => self.count_failure(&service, cost, &error.to_string()),
+            }
+        }
+    }
+
+    fn count_failure(&self, service: &str, cost: AcceptedProfile, message: &str) {
+        let metrics = &self.distributor.metrics;
+        let reason = DiscardReason::ServerFailure;
+        metrics
+            .record_discarded(self.tenant, DiscardReport { reason, profiles: 1, bytes: cost.bytes, service, message });
+        metrics.costs.add_failure(self.tenant, service);
+    }
+}
+
+/// A request is dropped when its client closes the connection.
+impl Drop for SentProfiles<'_> {
+    fn drop(&mut self) {
+        if self.profiles.is_empty() || self.distributor.clock.monotonic().saturating_sub(self.sent_at) < Self::PATIENCE
+        {
+            return;
+        }
+        for (service, cost) in self.profiles.iter().flatten() {
+            self.count_failure(service, *cost, "the client stopped waiting before the server had stored the profile");
         }
     }
 }
@@ -127,7 +185,6 @@ fn counts_for_usage_groups(reason: DiscardReason) -> bool {
 #[cfg(test)]
 mod tests {
     use flamelake_config::{ConfigValueType as _, Limits};
-    use flamelake_model::TenantId;
     use flamelake_tenant_rules::relabel::RelabelRules;
     use flamelake_tenant_rules::usage_group::UsageGroups;
     use flamelake_testkit::FakeClock;
@@ -136,8 +193,7 @@ mod tests {
     use super::*;
     use crate::refusals::Refusals;
 
-    /// Counts a profile of ten bytes for a tenant with one usage group. Checks the non-zero counters, and that only a stored profile has a
-    /// cost.
+    /// Counts a profile of ten bytes for a tenant with one usage group. Checks the non-zero counters, and that it has no cost yet.
     fn check(is_received: bool, dropped_parts: Vec<DroppedData>, outcome: Result<u64, NotStored>, expected: &[&str]) {
         let registry = Registry::new();
         let tenant = TenantId::anonymous();
@@ -151,8 +207,7 @@ mod tests {
         let request = Request::new(tenant.clone(), &limits, &limits, &RelabelRules::default());
         let labels = [("service_name".to_owned(), "s".to_owned())];
         let tally = ProfileStats { bytes: 10, is_received, dropped_parts, ..ProfileStats::default() };
-        let is_stored = outcome.is_ok();
-        tally.count(&metrics, &request, &labels, outcome.as_ref().copied(), Duration::ZERO);
+        tally.count(&metrics, &request, &labels, outcome.as_ref().copied());
         let mut counted = Vec::new();
         for family in registry.gather() {
             let name = family.name().trim_start_matches("flamelake_").trim_end_matches("_total").to_owned();
@@ -164,13 +219,13 @@ mod tests {
             }
         }
         assert_eq!(counted, expected);
-        assert_eq!(metrics.costs.for_tenant(&tenant).len(), usize::from(is_stored));
+        assert_eq!(metrics.costs.for_tenant(&tenant), []);
     }
 
     const RECEIVED: [&str; 2] = ["distributor_received_bytes 10", "distributor_received_profiles 1"];
 
     #[test]
-    fn what_is_stored_has_samples_and_a_cost() {
+    fn what_is_sent_has_samples() {
         let expected = [&RECEIVED[..], &["distributor_received_samples 3"]].concat();
         check(true, Vec::new(), Ok(3), &expected);
         check(true, Vec::new(), Err(NotStored::Empty), &RECEIVED);

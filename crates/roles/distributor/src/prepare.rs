@@ -46,6 +46,10 @@ pub(crate) struct PreparedProfile {
     pub(crate) samples: u64,
     /// The uncompressed size of the profile, including its labels.
     pub(crate) bytes: u64,
+    /// When the profile began, if it says so.
+    pub(crate) start_ms: Option<i64>,
+    /// How long preparing it has taken.
+    pub(crate) took: Duration,
 }
 
 /// Runs the processing steps on profiles. It holds the state that the steps need, and is shared by all threads.
@@ -105,9 +109,9 @@ impl Preparer {
         self.decoders.lock().push(decoder);
         let took = took + self.clock.monotonic().saturating_sub(started);
         let samples = outcome.as_ref().map(|prepared| prepared.samples);
-        tally.count(&self.metrics, request, &job.labels, samples, took);
+        tally.count(&self.metrics, request, &job.labels, samples);
         match outcome {
-            Ok(prepared) => Ok(Some(prepared)),
+            Ok(prepared) => Ok(Some(PreparedProfile { took, ..prepared })),
             Err(NotStored::Empty | NotStored::Dropped(_)) => Ok(None),
             Err(NotStored::Refused(error)) => Err(error),
         }
@@ -475,6 +479,8 @@ impl<'a> Pipeline<'a> {
             frames: frames.into_iter().map(to_append).collect(),
             samples: samples as u64,
             bytes: self.tally.bytes,
+            start_ms: self.tally.start_ms,
+            took: Duration::ZERO,
         })
     }
 }

@@ -16,8 +16,10 @@ use futures::{StreamExt as _, stream};
 use tracing::Instrument as _;
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::costs::AcceptedProfile;
 use crate::error::{DiscardReason, PushError};
 use crate::inflight::InflightReservation;
+use crate::outcome::SentProfiles;
 use crate::prepare::PreparedProfile;
 use crate::rate_limit::format_binary_size;
 use crate::refusals::{self, DiscardReport};
@@ -131,24 +133,13 @@ impl Distributor {
     pub(crate) async fn store_push(&self, push: PreparedPush) -> PushReport {
         let PreparedPush { request, names, services, prepared, _inflight } = push;
         let tenant = &request.tenant;
-        let sizes: Vec<_> = prepared
-            .iter()
-            .map(|result| match result {
-                Ok(Some(profile)) => Some(profile.bytes),
-                Ok(None) | Err(_) => None,
-            })
-            .collect();
-        let outcomes = self.store(tenant, prepared).await;
-        // The tenant's usage counts only the profiles that were stored, not those that were dropped or failed.
-        let now_ms = self.clock.unix_nanos() / 1_000_000;
-        for ((service, bytes), outcome) in services.iter().zip(sizes).zip(&outcomes) {
-            if let (Some(bytes), Ok(())) = (bytes, outcome) {
-                self.usage_meter().record_usage(now_ms, tenant, service, |work| {
-                    work.profiles += 1;
-                    work.bytes += bytes;
-                });
-            }
-        }
+        let describe = |(service, result): (String, &Result<Option<PreparedProfile>, PushError>)| {
+            let PreparedProfile { start_ms, bytes, samples, took, .. } = *result.as_ref().ok()?.as_ref()?;
+            Some((service, AcceptedProfile { start_ms, bytes, samples, took }))
+        };
+        let sent = SentProfiles::new(self, tenant, services.into_iter().zip(&prepared).map(describe).collect());
+        let mut outcomes = self.store(tenant, prepared).await;
+        sent.count(&mut outcomes);
         let rate_wait = request.rate_decision.get().and_then(|decision| decision.err());
         // Build the report only for the profiles that the client sent. The decoder may have appended empty profiles that represent idle
         // processes. Those have no entry in `names`, so `zip` drops their outcomes.
@@ -211,7 +202,7 @@ impl Distributor {
             .await
     }
 
-    /// Sends all frames to the ingester in one call, and returns one outcome per profile. A profile without frames or samples succeeds.
+    /// Sends all frames to the ingester in one call, and returns one outcome per profile. A profile without frames succeeds.
     async fn store(
         &self,
         tenant: &TenantId,
@@ -223,19 +214,16 @@ impl Distributor {
         let mut take_frames = |mut profile: PreparedProfile| {
             let count = profile.frames.len();
             frames.append(&mut profile.frames);
-            (count, profile.samples == 0)
+            count
         };
-        let counts: Vec<_> = prepared
-            .into_iter()
-            .map(|result| result.map(|profile| profile.map_or((0, true), &mut take_frames)))
-            .collect();
+        let counts: Vec<_> =
+            prepared.into_iter().map(|result| result.map(|profile| profile.map_or(0, &mut take_frames))).collect();
         let request = AppendRequest { tenant: tenant.clone(), frames };
         let mut appended = if request.frames.is_empty() { Vec::new() } else { self.append(request).await }.into_iter();
         let mut next = || appended.next().unwrap_or_else(|| Err(missing_outcome())).map_err(PushError::Storage);
-        let mut outcome = |(frames, is_empty): (usize, bool)| {
+        let mut outcome = |frames: usize| {
             // Consume all outcomes of this profile even after a failure. Otherwise the next profile would get the remaining ones.
-            let stored = (0..frames).map(|_| next()).fold(Ok(()), Result::and);
-            if is_empty { Ok(()) } else { stored }
+            (0..frames).map(|_| next()).fold(Ok(()), Result::and)
         };
         counts.into_iter().map(|count| outcome(count?)).collect()
     }

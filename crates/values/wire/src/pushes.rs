@@ -84,7 +84,7 @@ pub struct IngestionTotalsByService {
 #[schemars(rename = "Cost")]
 pub struct ServiceIngestionTotals {
     pub service_name: String,
-    /// Profiles that were passed on to ingesters.
+    /// Profiles that ingesters have stored.
     pub profiles: u64,
     /// Uncompressed bytes, including labels.
     pub bytes: u64,
@@ -144,6 +144,8 @@ pub struct Arrivals {
     pub dropped_ms: BTreeMap<String, i64>,
     /// For each service, when a profile was last refused.
     pub refused_ms: BTreeMap<String, i64>,
+    /// For each service, when the server last failed to store a valid profile.
+    pub failed_ms: BTreeMap<String, i64>,
     /// When a limit of the whole tenant last refused a push.
     pub limited_ms: Option<i64>,
     /// For each service, the late profiles that were accepted in the last half hour.
@@ -170,8 +172,10 @@ impl Arrivals {
         for (service, late) in other.late {
             self.late.entry(service).or_default().extend(late);
         }
-        let own = [&mut self.accepted_ms, &mut self.dropped_ms, &mut self.refused_ms];
-        for (own, other) in own.into_iter().zip([other.accepted_ms, other.dropped_ms, other.refused_ms]) {
+        let own = [&mut self.accepted_ms, &mut self.dropped_ms, &mut self.refused_ms, &mut self.failed_ms];
+        for (own, other) in
+            own.into_iter().zip([other.accepted_ms, other.dropped_ms, other.refused_ms, other.failed_ms])
+        {
             for (service, at_ms) in other {
                 own.entry(service).and_modify(|known_ms| *known_ms = at_ms.max(*known_ms)).or_insert(at_ms);
             }

@@ -84,9 +84,9 @@ groups:
           runbook_url: docs/runbooks/queries.md#flamelakepartialanswers
       - alert: FlamelakeDiscarding
         expr: |-
-          sum by (namespace, tenant, reason) (rate(flamelake_discarded_profiles_total[15m]))
+          sum by (namespace, tenant, reason) (rate(flamelake_discarded_profiles_total{reason!="server_failure"}[15m]))
             / ignoring (reason) group_left sum by (namespace, tenant) (rate(flamelake_distributor_received_profiles_total[15m])) > 0.1
-            unless sum by (namespace, tenant, reason) (rate(flamelake_discarded_profiles_total[2m]))
+            unless sum by (namespace, tenant, reason) (rate(flamelake_discarded_profiles_total{reason!="server_failure"}[2m]))
             / ignoring (reason) group_left sum by (namespace, tenant) (rate(flamelake_distributor_received_profiles_total[2m])) <= 0.1
         for: 30m
         labels: {severity: info}

@@ -255,7 +255,7 @@ async fn good_profiles_are_stored_beside_bad_ones() {
     assert!(error.message.starts_with("2 errors: series 0: "), "{error}");
     assert!(error.message.ends_with("; series 1: the head is full"), "{error}");
     assert_eq!(harness.frames().len(), 2);
-    assert_eq!(harness.discarded(), "malformed_profile=1", "a transient failure is not counted as discarded");
+    assert_eq!(harness.discarded(), "malformed_profile=1 server_failure=1");
 }
 
 #[tokio::test]
@@ -265,6 +265,32 @@ async fn failures_of_storage_keep_their_code() {
     let error = harness.push_one(good()).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::Unavailable);
     assert_eq!(error.message, "the log is sealed");
+}
+
+#[tokio::test]
+async fn a_profile_that_is_not_stored_counts_as_the_failure_of_the_server() {
+    let harness = Harness::new();
+    harness.push(vec![series("s", vec![good()]), series("refuse", vec![good()])]).await.unwrap_err();
+    assert_eq!(harness.discarded(), "server_failure=1");
+    let arrivals = harness.distributor.list_arrivals(&TenantId::anonymous());
+    assert!(arrivals.accepted_ms.keys().eq(["s"]) && arrivals.failed_ms.keys().eq(["refuse"]), "{arrivals:?}");
+    assert!(arrivals.refused_ms.is_empty());
+}
+
+#[tokio::test]
+async fn a_client_that_has_waited_in_vain_counts_as_a_failure_too() {
+    for (seconds, expected) in [(0, ""), (3, "server_failure=1")] {
+        let harness = Harness::with(|_| {}, |_| {}, Ingester { silent: true, ..Ingester::default() });
+        let wait = async {
+            harness.clock.wait_for_pending_sleeps(1).await;
+            harness.clock.advance(Duration::from_secs(seconds));
+        };
+        tokio::select! {
+            _ = harness.push_one(good()) => unreachable!("the ingester is silent"),
+            () = wait => {}
+        }
+        assert_eq!(harness.discarded(), expected);
+    }
 }
 
 #[tokio::test]

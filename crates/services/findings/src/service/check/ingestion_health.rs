@@ -13,6 +13,8 @@ use crate::service::keep::document::FindingsDocument;
 
 /// A service is not silent if a push of it has arrived within this time. The detector waits as long for the next profile.
 pub(super) const RECENT_PUSH_MS: i64 = 2 * MINUTE_MS;
+/// After the server has failed a push, the agent may wait this long before it tries again, and then sends old profiles first.
+const RETRY_PAUSE_MS: i64 = 10 * MINUTE_MS;
 /// The note about a gap of the server is shown for as long as that gap could have been a part of an incident.
 const GAP_NOTED_MS: i64 = 15 * MINUTE_MS;
 
@@ -22,13 +24,14 @@ pub(crate) struct IngestionHealth {
     /// The end of the minute that is judged.
     until_ms: i64,
     arrivals: Arrivals,
-    /// The last start of the server, or the last time that it limited the whole tenant.
+    /// The last start of the server, or the last time that it limited the whole tenant or failed one of its pushes.
     pub(crate) since_ms: Option<i64>,
 }
 
 /// Why the silence of a service is not reported: it pushes, but no new profiles are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SuppressionReason {
+    ServerFailure,
     NotStored,
     LateClock,
 }
@@ -41,7 +44,8 @@ pub(super) fn find_listening_start_ms(known: &FindingsDocument, started_ms: i64)
 
 impl IngestionHealth {
     pub(super) fn new(until_ms: i64, arrivals: Arrivals, listening_start_ms: Option<i64>) -> Self {
-        Self { until_ms, since_ms: listening_start_ms.max(arrivals.limited_ms), arrivals }
+        let failed_ms = arrivals.failed_ms.values().max().copied();
+        Self { until_ms, since_ms: listening_start_ms.max(arrivals.limited_ms).max(failed_ms), arrivals }
     }
 
     /// Returns the time up to which the server may have caused gaps in the profiles of a service.
@@ -57,12 +61,25 @@ impl IngestionHealth {
     }
 
     pub(super) fn find_suppression_reason(&self, service: &str) -> Option<SuppressionReason> {
+        if self.has_server_failed(service) {
+            return Some(SuppressionReason::ServerFailure);
+        }
         let Arrivals { accepted_ms, dropped_ms, refused_ms, limited_ms, .. } = &self.arrivals;
         let is_recent = |at_ms: Option<&i64>| at_ms.is_some_and(|at_ms| *at_ms > self.until_ms - RECENT_PUSH_MS);
         if [dropped_ms.get(service), refused_ms.get(service), limited_ms.as_ref()].into_iter().any(is_recent) {
             return Some(SuppressionReason::NotStored);
         }
         is_recent(accepted_ms.get(service)).then_some(SuppressionReason::LateClock)
+    }
+
+    fn has_server_failed(&self, service: &str) -> bool {
+        let Arrivals { accepted_ms, failed_ms, .. } = &self.arrivals;
+        let is_within = |at_ms: Option<&i64>, time_ms| at_ms.is_some_and(|at_ms| *at_ms > self.until_ms - time_ms);
+        // An agent that waits to repeat one service's push may hold back those of other services.
+        let last_failure = failed_ms.values().max();
+        let is_outage = last_failure >= accepted_ms.values().max();
+        is_within(failed_ms.get(service), RETRY_PAUSE_MS)
+            || is_within(last_failure, if is_outage { RETRY_PAUSE_MS } else { RECENT_PUSH_MS })
     }
 
     /// Writes one note for each cause, however many services it concerns.
@@ -83,6 +100,12 @@ impl IngestionHealth {
 impl SuppressionReason {
     fn to_note(self, services: &str) -> QueryResultCaveat {
         match self {
+            Self::ServerFailure => QueryResultCaveat::new(
+                "server_failure",
+                format!(
+                    "Incidents of {services} cannot be found, because the server has failed to store profiles. The fault is not the sender's."
+                ),
+            ),
             Self::NotStored => QueryResultCaveat::new(
                 "profiles_not_stored",
                 format!(
@@ -123,6 +146,24 @@ mod tests {
             [Some(SuppressionReason::LateClock), None, Some(SuppressionReason::NotStored)]
         );
         assert_eq!(suppression(Some(NOW_MS)), [Some(SuppressionReason::NotStored); 3]);
+    }
+
+    #[test]
+    fn a_failure_of_the_server_explains_a_silence_while_agents_may_be_waiting() {
+        let find = |failed_minutes_ago: i64, other_accepted_minutes_ago: i64| {
+            let arrivals = Arrivals {
+                accepted_ms: [("other".to_owned(), NOW_MS - other_accepted_minutes_ago * MINUTE_MS)].into(),
+                failed_ms: [("failed".to_owned(), NOW_MS - failed_minutes_ago * MINUTE_MS)].into(),
+                ..Arrivals::default()
+            };
+            let ingestion_health = IngestionHealth::new(NOW_MS, arrivals, None);
+            ["failed", "quiet"].map(|service| {
+                ingestion_health.find_suppression_reason(service) == Some(SuppressionReason::ServerFailure)
+            })
+        };
+        assert_eq!(find(5, 6), [true, true], "nothing has been stored since");
+        assert_eq!(find(5, 0), [true, false]);
+        assert_eq!(find(11, 12), [false, false]);
     }
 
     #[test]
