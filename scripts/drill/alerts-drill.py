@@ -311,6 +311,17 @@ def dead_ingester_cannot_be_recovered(cluster: Cluster, _: drills.Users) -> Undo
     return lambda: (cluster.s3(), cluster.role("ingester-2"), cluster.ready("ingester-2"))
 
 
+@Cause({"FlamelakeMemberSick": r"(?s)sick,relieved.*ingester-\d is sick: log: writing"}, where="busiest")
+def one_ingester_cannot_write(cluster: Cluster, users: drills.Users) -> Undo:
+    # An ingester notices the fault only when it receives a push. Hang the second segment, because the first is written at startup.
+    users.busiest = drills.busiest(cluster)
+    cluster.stop(users.busiest, signal.SIGKILL)
+    cluster.role(users.busiest, "--testing.storage-faults=write /00000000000000000002 hang")
+    cluster.ready(users.busiest)
+    # An ingester whose log hangs cannot shut down cleanly.
+    return lambda: (cluster.stop(users.busiest, signal.SIGKILL), cluster.role(users.busiest), cluster.ready(users.busiest))
+
+
 @Cause({"FlamelakeQueriesRefused": "resource_exhausted"})
 def queriers_have_no_room(cluster: Cluster, users: drills.Users) -> Undo:
     all_again(cluster, FRONTS, "--querier.max-concurrent=1", "--querier.max-queued=1")
@@ -407,10 +418,10 @@ def agents_stop(cluster: Cluster, users: drills.Users) -> Undo:
 
 
 @Cause({"FlamelakeInflightHigh": "inflight_bytes"})
-def log_hangs_and_many_push(cluster: Cluster, _: drills.Users) -> Undo:
-    # The log must hang, not just be slow: with a slow log, pushes complete in waves and few bytes are in flight between them. Hang the second
-    # segment, because the first is written at startup.
-    all_again(cluster, INGESTERS, "--testing.storage-faults=write /00000000000000000002 hang")
+def ingesters_are_gone_and_many_push(cluster: Cluster, _: drills.Users) -> Undo:
+    # Each push then waits a few seconds for an ingester to appear. A log that hangs would not do, because its ingester refuses at once.
+    for name in INGESTERS:
+        cluster.stop(name)
     # One tenant may use at most half of the limit, so several tenants push. The drill's regular clients continue through the other front-end process.
     again(cluster, "front-0", "--distributor.inflight-bytes-max=16KiB", "--auth.multitenancy-enabled=true")
     tenants = itertools.cycle(["team-a", "team-b", "team-c", "team-d"])
@@ -423,9 +434,7 @@ def log_hangs_and_many_push(cluster: Cluster, _: drills.Users) -> Undo:
 
     def undo() -> None:
         many.stop()
-        # An ingester whose log hangs cannot shut down cleanly, so kill it. That is safe, because everything that it acknowledged is durable.
         for name in INGESTERS:
-            cluster.stop(name, signal.SIGKILL)
             cluster.role(name)
             cluster.ready(name)
         again(cluster, "front-0")

@@ -93,6 +93,9 @@ FlamelakeDiscarding:
   silent:
     - 'flamelake_discarded_profiles_total{namespace="p", tenant="a", reason="rate_limited"}': '0+5x90'
       'flamelake_distributor_received_profiles_total{namespace="p", tenant="a"}': '0+100x90'
+    - # the server's fault, not the tenant's
+      'flamelake_discarded_profiles_total{namespace="p", tenant="a", reason="server_failure"}': '0+50x90'
+      'flamelake_distributor_received_profiles_total{namespace="p", tenant="a"}': '0+100x90'
 FlamelakePanics:
   event: 10m
   at: 10m
@@ -181,6 +184,14 @@ FlamelakeRingDisconnected:
   fires: {'flamelake_ring_connected{instance="a"}': '0x30'}
   labels: {instance: a}
   silent: [{'flamelake_ring_connected{instance="a"}': '1 1 1 1 1 0 0 1x30'}]
+FlamelakeMemberSick:
+  healthy: {'flamelake_ring_member_sick{namespace="p", instance="a", member="i0", cause="bucket"}': '0x30'}
+  at: 10m
+  fires: {'flamelake_ring_member_sick{namespace="p", instance="a", member="i0", cause="bucket"}': '1x30'}
+  labels: {namespace: p, member: i0, cause: bucket}
+  silent:
+    - {'flamelake_ring_member_sick{namespace="p", instance="a", member="i0", cause="none"}': '0x30'}
+    - {'flamelake_ring_member_sick{namespace="p", instance="a", member="i0", cause="log"}': '_x6 1 1 1 stale'}
 FlamelakeEtcdFilling:
   at: 15m
   fires: {'flamelake_ring_etcd_used_bytes{namespace="p", instance="a"}': '1200x30', 'flamelake_ring_etcd_quota_bytes{namespace="p", instance="a"}': '2000x30'}

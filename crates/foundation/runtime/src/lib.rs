@@ -17,6 +17,7 @@ mod supervisor;
 mod tasks;
 pub mod fair;
 pub mod admission;
+pub mod health;
 mod readiness;
 mod signals;
 

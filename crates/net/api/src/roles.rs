@@ -19,7 +19,7 @@ pub use self::derived::{BlockThatMayLoseProfiles, DeletedProfiles, ProfileRemova
 pub use self::ingester::{
     AppendRequest, FlushedBlock, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterDiscoveryForDeletes,
     IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, ProfileToAppend, PushRouter, QueryIngesterLocator,
-    StandaloneIngester, WalFlushWatermark,
+    StandaloneIngester, UNCONFIRMED_CATALOG_AGE_MAX, WalFlushWatermark,
 };
 pub use self::member::ClusterMemberClient;
 pub use self::own_code::OwnCodeRuleStore;

@@ -23,6 +23,7 @@ mod key;
 mod tokens;
 mod token_ring;
 mod snapshot;
+mod health;
 mod config;
 mod ring;
 mod membership;
@@ -42,6 +43,7 @@ mod fixtures;
 pub use config::{EtcdConfig, RingConfig};
 pub use error::{MemberStoreError, RingError};
 pub use etcd::{EtcdMemberStore, EtcdSpaceWatch, EtcdUniqueNameRegistry, open_member_store};
+pub use health::{HealthByMember, MemberHealth};
 pub use key::HashRingPosition;
 pub use member::{
     ClusterMemberRecord, ClusterRole, MEMBER_FORMAT_VERSION, MemberId, MemberLeaseRecord, MemberLifecycleState,

@@ -39,6 +39,11 @@ impl LivenessTracker {
         *self.0.lock() = None;
     }
 
+    /// Whether the lease was renewed in time. A jump of the wall clock does not count here, because it must not make a member sick.
+    pub(crate) fn has_lease(&self, lease_ttl: Duration, clock: &SharedClock) -> bool {
+        self.0.lock().is_some_and(|stay| clock.monotonic().saturating_sub(stay.renewed_at.monotonic) < lease_ttl)
+    }
+
     /// Whether the member list with version number `epoch` is certain to contain every member of the cluster. That requires two things:
     /// this process's lease is still valid, and the list is at least as new as when this process last became alive.
     pub(crate) fn guarantees_complete_snapshot(&self, epoch: u64, lease_ttl: Duration, clock: &SharedClock) -> bool {

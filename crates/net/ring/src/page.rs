@@ -46,6 +46,8 @@ pub fn build_ring_report(ring: &RingHandle) -> RingReport {
             zone: member.zone.clone(),
             state: member.state.name().to_owned(),
             healthy: seen.healthy,
+            sickness: seen.health.sickness.as_ref().map(ToString::to_string),
+            relieved_roles: seen.relieved_roles.iter().map(|role| role.name().to_owned()).collect(),
             forget: seen.forget,
             read_only_since_ms: member.read_only_since_ms,
             log_url: member.log_url.clone(),

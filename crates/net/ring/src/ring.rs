@@ -12,6 +12,7 @@ use tracing::{info, warn};
 use crate::config::RingConfig;
 use crate::error::RingError;
 use crate::etcd::open_member_store;
+use crate::health::HealthByMember;
 use crate::member::{ClusterMemberRecord, MemberId, MemberLifecycleState, RING_TOKENS_PER_MEMBER_MAX};
 use crate::membership::{LocalMemberRegistration, MemberIdentity, removal_transaction};
 use crate::metrics::Metrics;
@@ -145,6 +146,20 @@ impl RingHandle {
     /// - It keeps using an older list, because the newest one is implausible.
     pub fn up_to_date_snapshot(&self) -> Option<Arc<RingSnapshot>> {
         self.shared.complete_snapshot()
+    }
+
+    /// Replaces what is known of the members' health, which moves the work of sick members.
+    pub fn set_health(&self, health: HealthByMember) {
+        self.shared.set_health(health);
+    }
+
+    /// Checks that this process has a valid lease, and receives the changes of the member list. Sends no request.
+    pub fn check_contact(&self) -> Result<(), &'static str> {
+        let Shared { liveness, config, clock, metrics, .. } = &*self.shared;
+        if !liveness.has_lease(config.lease_ttl, clock) {
+            return Err("this process has no valid lease");
+        }
+        if metrics.connected.get() == 0 { Err("this process gets no updates of the member list") } else { Ok(()) }
     }
 
     /// Returns the version number of the current member list. It rises whenever a member registers or is removed.

@@ -14,6 +14,7 @@ use tracing::{info, warn};
 use ulid::Ulid;
 
 use crate::config::RingConfig;
+use crate::health::HealthByMember;
 use crate::liveness::LivenessTracker;
 use crate::member::{ClusterMemberRecord, MemberId};
 use crate::metrics::Metrics;
@@ -52,6 +53,8 @@ struct ReaderState {
     /// For each member that is down: the id of its last run, and the monotonic time at which it was first seen down.
     unhealthy_since: BTreeMap<MemberId, (Ulid, Duration)>,
     own: Option<(MemberId, Ulid)>,
+    /// What the live members have reported to this process.
+    health: HealthByMember,
     /// The random id of the store's contents, as last seen. A different id means that the store has lost all its keys.
     origin: Option<Ulid>,
     /// Members that have a write-ahead log and never left the cluster, but are missing because the store lost data. Queries must still
@@ -107,6 +110,28 @@ impl Shared {
         let mut state = self.state.lock();
         self.storage.get_or_init(|| storage).retain_own_members(&mut state.view);
         self.accept(&mut state, &self.snapshot(), self.clock.monotonic());
+    }
+
+    /// Replaces what is known of the members' health. It applies at once, also while a new member list is held back.
+    pub(crate) fn set_health(&self, health: HealthByMember) {
+        let mut state = self.state.lock();
+        if state.health == health {
+            return;
+        }
+        self.metrics.export_health(state.own.as_ref().map(|(id, _)| id), &health);
+        let before = self.snapshot();
+        let next = with_health(RingSnapshot::clone(&before), &health);
+        state.health = health;
+        for (old, new) in before.members().iter().zip(next.members()) {
+            if old.relieved_roles != new.relieved_roles {
+                let sickness = new.health.sickness.as_ref().map(ToString::to_string);
+                info!(member = %new.member.id, relieved_roles = ?new.relieved_roles, sickness, "a member's health has moved work");
+            }
+        }
+        if next.members() != before.members() {
+            self.snapshot.store(Arc::new(next));
+            self.changed.notify_waiters();
+        }
     }
 
     pub(crate) fn now(&self) -> MonotonicAndWallTime {
@@ -198,6 +223,7 @@ impl Shared {
 
     fn accept(&self, state: &mut ReaderState, before: &RingSnapshot, now: Duration) {
         let next = state.view.snapshot(before.member_list_version(), state.remembered.values());
+        let next = with_health(next, &state.health);
         let unhealthy = next.members().iter().filter(|seen| !seen.healthy);
         let since = |seen: &MemberStatus| {
             let id = &seen.member.id;
@@ -242,6 +268,14 @@ impl Shared {
         let now = self.clock.monotonic();
         self.state.lock().unhealthy_since.get(id).map(|(_, since)| now.saturating_sub(*since))
     }
+}
+
+fn with_health(snapshot: RingSnapshot, health: &HealthByMember) -> RingSnapshot {
+    let mut members = snapshot.members().to_vec();
+    for seen in &mut members {
+        seen.health = health.get(&(seen.member.id.clone(), seen.member.incarnation)).cloned().unwrap_or_default();
+    }
+    if members == snapshot.members() { snapshot } else { RingSnapshot::new(snapshot.member_list_version(), members) }
 }
 
 /// Whether the member's registration and liveness record both exist, and both were written by the process run `incarnation`.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use flamelake_model::TenantId;
 use ulid::Ulid;
 
+use crate::health::{MemberHealth, relieve_sick_members};
 use crate::key::HashRingPosition;
 use crate::member::{ClusterMemberRecord, ClusterRole, MemberId, MemberLifecycleState};
 use crate::token_ring::TokenRing;
@@ -18,6 +19,10 @@ pub struct MemberStatus {
     pub healthy: bool,
     /// Whether an operator has requested that another ingester recover this member's write-ahead log at once.
     pub forget: bool,
+    /// What the member has reported about itself to this process.
+    pub health: MemberHealth,
+    /// The roles whose work goes to healthier members. [`RingSnapshot::new`] sets them.
+    pub relieved_roles: Vec<ClusterRole>,
     /// Whether the cluster stores catalogs in a format version that is too new for this member.
     is_outdated: bool,
 }
@@ -26,17 +31,32 @@ impl MemberStatus {
     /// Creates the status of a member. [`RingSnapshot::new`] later checks whether the member's release is new enough to read the cluster's
     /// catalogs.
     pub fn new(member: Arc<ClusterMemberRecord>, healthy: bool, operator_requested_log_recovery: bool) -> Self {
-        Self { member, healthy, forget: operator_requested_log_recovery, is_outdated: false }
+        let forget = operator_requested_log_recovery;
+        Self {
+            member,
+            healthy,
+            forget,
+            health: MemberHealth::default(),
+            relieved_roles: Vec::new(),
+            is_outdated: false,
+        }
     }
 
-    /// Whether the member can be given work: it is alive and `ACTIVE`, and its release is new enough to read the cluster's catalogs.
-    pub fn accepts_work(&self) -> bool {
-        self.healthy && self.member.state == MemberLifecycleState::Active && !self.is_outdated
+    /// Whether the member can be given the work of `role`. It must be alive and `ACTIVE`, not be relieved because it is sick, and run a
+    /// release that can read the cluster's catalogs.
+    pub fn accepts_work(&self, role: ClusterRole) -> bool {
+        let is_active = self.healthy && self.member.state == MemberLifecycleState::Active;
+        is_active && !self.is_outdated && !self.relieved_roles.contains(&role)
+    }
+
+    /// Whether the member is sick, and healthier members do the work of all its roles.
+    pub fn is_fully_relieved(&self) -> bool {
+        !self.relieved_roles.is_empty() && self.member.roles.iter().all(|role| self.relieved_roles.contains(role))
     }
 
     /// Whether the member accepts new profiles.
     pub fn accepts_pushes(&self) -> bool {
-        self.accepts_work() && self.member.read_only_since_ms.is_none()
+        self.accepts_work(ClusterRole::Ingester) && self.member.read_only_since_ms.is_none()
     }
 }
 
@@ -78,6 +98,7 @@ impl RingSnapshot {
         for seen in &mut members {
             seen.is_outdated = seen.member.newest_readable_format_version() < stored;
         }
+        relieve_sick_members(&mut members);
         let [ingesters, gateways, compactors] =
             [ClusterRole::Ingester, ClusterRole::StoreGateway, ClusterRole::Compactor]
                 .map(|role| RoleRing::new(&members, role));
@@ -108,7 +129,7 @@ impl RingSnapshot {
 
     /// The number of live, active members of a role. Cluster-wide quantities, such as a tenant's rate limit, are divided by this number.
     pub fn count_members_accepting_work(&self, role: ClusterRole) -> usize {
-        self.members_with_role(role).filter(|seen| seen.accepts_work()).count()
+        self.members_with_role(role).filter(|seen| seen.accepts_work(role)).count()
     }
 
     /// Up to `max_results` ingesters that accept writes, in order of preference: the owner of `position` on the hash ring, then its
@@ -149,18 +170,23 @@ impl RingSnapshot {
 
     /// Up to `count` store-gateways for a block, in order of preference: the owner, then its fallbacks.
     pub fn store_gateways_for_block(&self, block: Ulid, count: usize) -> Vec<Arc<ClusterMemberRecord>> {
-        self.gateways.neighbours(&self.members, HashRingPosition::for_block(block), count, MemberStatus::accepts_work)
+        self.gateways.neighbours(&self.members, HashRingPosition::for_block(block), count, |seen| {
+            seen.accepts_work(ClusterRole::StoreGateway)
+        })
     }
 
     /// The compactor that is responsible for a tenant.
     pub fn compactor_for_tenant(&self, tenant: &TenantId) -> Option<Arc<ClusterMemberRecord>> {
-        self.compactors.first(&self.members, HashRingPosition::for_tenant(tenant), MemberStatus::accepts_work)
+        self.compactors.first(&self.members, HashRingPosition::for_tenant(tenant), |seen| {
+            seen.accepts_work(ClusterRole::Compactor)
+        })
     }
 
     /// Returns the index of the member among the usable compactors, and the number of those compactors. `None` if the member is not one of
     /// them.
     pub fn compactor_index_and_count(&self, id: &MemberId) -> Option<PositionAmongCompactors> {
-        let mut usable = self.members_with_role(ClusterRole::Compactor).filter(|seen| seen.accepts_work());
+        let mut usable =
+            self.members_with_role(ClusterRole::Compactor).filter(|seen| seen.accepts_work(ClusterRole::Compactor));
         let index = usable.position(|seen| seen.member.id == *id)?;
         Some(PositionAmongCompactors { index, count: self.count_members_accepting_work(ClusterRole::Compactor) })
     }
@@ -185,7 +211,7 @@ impl RingSnapshot {
     fn choose_querier(&self, score: impl Fn(&str) -> HashRingPosition) -> Option<Arc<ClusterMemberRecord>> {
         let wanted = |seen: &&MemberStatus| (score(seen.member.id.as_str()), seen.member.id.clone());
         self.members_with_role(ClusterRole::Querier)
-            .filter(|seen| seen.accepts_work())
+            .filter(|seen| seen.accepts_work(ClusterRole::Querier))
             .max_by_key(wanted)
             .map(|seen| Arc::clone(&seen.member))
     }

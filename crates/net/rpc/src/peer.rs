@@ -224,6 +224,10 @@ pub fn is_connect_error(call_error: &Status) -> bool {
     use std::io::ErrorKind as Kind;
     let mut cause = std::error::Error::source(call_error);
     while let Some(error) = cause {
+        // This includes a name that does not resolve, and a connection or a handshake that times out.
+        if error.is::<tonic::ConnectError>() {
+            return true;
+        }
         if let Some(io) = error.downcast_ref::<std::io::Error>() {
             let kinds =
                 [Kind::ConnectionRefused, Kind::HostUnreachable, Kind::NetworkUnreachable, Kind::AddrNotAvailable];

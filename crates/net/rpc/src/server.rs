@@ -157,6 +157,13 @@ impl Server {
         Box::pin(self.accept_until(app, shutdown))
     }
 
+    /// Closes each new connection at once, and never returns. Clients would otherwise wait in the listen queue until the server runs.
+    pub async fn refuse_connections(&self) {
+        loop {
+            drop(self.next_connection().await);
+        }
+    }
+
     async fn accept_until(self, app: Router, shutdown: CancellationToken) {
         let limit = ConnectionLimit::new(&self.config, &self.metrics);
         let mut connections = JoinSet::new();

@@ -12,8 +12,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use flamelake_api::roles::{AppendRequest, ProfileToAppend};
 use flamelake_journal::{Journal, JournalEntry, JournalError};
-use flamelake_model::{StatusError, TenantId};
+use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_pprof::frame::ProfileFrame;
+use flamelake_runtime::health::Severity;
+use futures::FutureExt as _;
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
@@ -74,20 +76,26 @@ pub(crate) async fn append(shared: &Arc<IngesterState>, request: AppendRequest) 
 
 /// Makes one attempt to write the request to the log that is currently open.
 async fn append_once(shared: &Arc<IngesterState>, request: AppendRequest) -> Result<AppendResult, StatusError> {
-    let to_status = |error: IngesterError| StatusError::from_error_with_code(&error);
+    // These errors come before the write. `failed_precondition` tells the distributor so, and it tries another ingester.
+    let to_status = |error: IngesterError| match StatusError::from_error_with_code(&error) {
+        status if status.code == ErrorCode::Unavailable => {
+            StatusError { code: ErrorCode::FailedPrecondition, ..status }
+        }
+        status => status,
+    };
     if shared.stopping.is_cancelled() {
         return Err(to_status(IngesterError::ShuttingDown));
     }
     let bytes: u64 = request.frames.iter().map(|frame| frame.encoded.len() as u64).sum();
     shared.bucket.check_free_space_for_push(bytes).map_err(|error| StatusError::from_error_with_code(&error))?;
-    let head = shared.open_tenant(&request.tenant).await.map_err(to_status)?;
+    let head = unless_bucket_fails(shared, shared.open_tenant(&request.tenant)).await.map_err(to_status)?;
     let journal = shared.journal();
     // Before writing, make sure that the tenant's catalog directs queries to this ingester. Without that entry (a mark), a query could miss
     // rows that have been acknowledged.
     let mark = match &journal {
-        Ok(journal) if shared.needs_marks => {
-            Some(marks::acquire(shared, &head, &journal.log_name()).await.map_err(to_status)?)
-        }
+        Ok(journal) if shared.needs_marks => Some(
+            unless_bucket_fails(shared, marks::acquire(shared, &head, &journal.log_name())).await.map_err(to_status)?,
+        ),
         _ => None,
     };
     // Reserve memory before writing, because a profile that is in the write-ahead log can no longer be refused.
@@ -132,6 +140,19 @@ async fn append_once(shared: &Arc<IngesterState>, request: AppendRequest) -> Res
         });
     }
     Ok(AppendResult { outcomes: settled, sealed })
+}
+
+/// Runs a step that needs the bucket only for a tenant's first push. While the bucket is failing, the push does not wait for it.
+async fn unless_bucket_fails<T>(
+    shared: &IngesterState,
+    step: impl Future<Output = Result<T, IngesterError>>,
+) -> Result<T, IngesterError> {
+    match shared.bucket.sickness_of_reads() {
+        Some(sickness) if sickness.severity == Severity::Failing => {
+            step.now_or_never().unwrap_or(Err(IngesterError::BucketFailing))
+        }
+        _ => step.await,
+    }
 }
 
 /// For a traced push, opens a tracing span that lasts until a flush writes the push's rows into a block.
@@ -208,6 +229,9 @@ async fn write(shared: &Arc<IngesterState>, batch: Batch) -> (Outcome, Option<St
             _ => None,
         };
         let outcome = result.map_err(|error| StatusError::from_error_with_code(&error));
+        if outcome.as_ref().is_err_and(|error| error.code == ErrorCode::Unavailable) {
+            shared.log_health.suspect();
+        }
         let now = shared.clock.monotonic();
         for ticket in batch.tickets {
             match &outcome {

@@ -53,6 +53,9 @@ pub enum IngesterError {
         /// The ingester that wrote the log.
         ingester: String,
     },
+    /// A push needs the tenant's catalog, and the bucket is known to be failing.
+    #[error("the server cannot reach its object store: try again later")]
+    BucketFailing,
     /// The process is stopping.
     #[error("the ingester is shutting down: push to another ingester, or retry after the restart")]
     ShuttingDown,
@@ -124,7 +127,7 @@ impl HasErrorCode for IngesterError {
             Self::Journal(error) => error.code(),
             Self::Catalog { source, .. } => source.code(),
             Self::Upload { source, .. } => source.code(),
-            Self::LogNotDeleted { .. } => ErrorCode::Unavailable,
+            Self::LogNotDeleted { .. } | Self::BucketFailing => ErrorCode::Unavailable,
             Self::WriteBlock { .. } | Self::TaskFailed { .. } => ErrorCode::Internal,
         }
     }

@@ -16,6 +16,7 @@ mod service;
 mod shared;
 mod open_log;
 mod keep_log;
+mod log_health;
 mod marks;
 mod keep_marks;
 mod append;

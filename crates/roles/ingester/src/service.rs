@@ -59,6 +59,7 @@ impl Ingester {
         metrics.head_bytes_max.set(max as i64);
         let shared = Arc::new(IngesterState::new(config, max, journal_config.bytes_max.0, &deps, metrics));
         shared.add_old_logs(recovery::recover(&shared, &deps.logs, id, LogOwner::Own).await?.logs);
+        let log_health = crate::log_health::watch(Arc::clone(&shared), journal_config.flush_interval);
         let keeper =
             open_and_maintain(&shared, Arc::clone(&deps.logs), id, journal_config, Arc::clone(&deps.registrar)).await?;
         if shared.needs_marks {
@@ -71,6 +72,7 @@ impl Ingester {
         shared.tasks.spawn("flush", &shared.stopping, maintenance);
         shared.tasks.spawn("log cleaner", &shared.stopping, cleaning);
         shared.tasks.spawn("log keeper", &shared.stopping, keeper);
+        shared.tasks.spawn("log health", &shared.stopping, log_health);
         Ok(Self { shared, stand_in_heads, deps, closed_log: OnceLock::new(), has_deleted_logs: AtomicBool::new(false) })
     }
 
@@ -126,6 +128,11 @@ impl Ingester {
     pub fn list_unflushed_tenants(&self) -> Vec<TenantId> {
         let heads = self.shared.head.tenants().into_iter();
         heads.filter(|head| !head.uncovered_logs().is_empty()).map(|head| head.tenant.clone()).collect()
+    }
+
+    /// Returns the check of whether this ingester can write to its log.
+    pub fn log_health(&self) -> Arc<flamelake_runtime::health::HealthCheck> {
+        Arc::clone(&self.shared.log_health)
     }
 
     /// Whether this ingester has written all its rows into blocks and deleted its logs.
@@ -248,6 +255,9 @@ impl IngesterQueryApi for Ingester {
 #[async_trait]
 impl IngesterAdminApi for Ingester {
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError> {
+        if let Some(tenant) = &tenant {
+            self.shared.record_delete(tenant);
+        }
         let mut heads = self.shared.head.tenants();
         heads.retain(|head| tenant.as_ref().is_none_or(|wanted| *wanted == head.tenant));
         // A delete flushes its tenant. The search for functions reads whole symbol tables, so later rows must not share a table with the

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::Budget;
+use flamelake_api::roles::{Budget, UNCONFIRMED_CATALOG_AGE_MAX};
 use flamelake_catalog::CatalogStore;
 use flamelake_debuginfo::Symboliser;
 use flamelake_journal::{Journal, ReplayableLogHandle};
@@ -14,6 +14,7 @@ use flamelake_object_storage::Bucket;
 use flamelake_query_engine::SharedQueryResultCache;
 use flamelake_runtime::BackgroundTasks;
 use flamelake_runtime::clock::SharedClock;
+use flamelake_runtime::health::{HealthCheck, Severity};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -54,6 +55,9 @@ pub(crate) struct IngesterState {
     pub(crate) flush_requested: Arc<Notify>,
     pub(crate) stopping: CancellationToken,
     pub(crate) log: OpenLog,
+    pub(crate) log_health: Arc<HealthCheck>,
+    /// When a delete last called this ingester, for the tenants of the last day.
+    delete_times: Mutex<BTreeMap<TenantId, Duration>>,
     /// The background tasks. They flush rows into blocks, delete the write-ahead logs that are no longer needed, and keep a log open for
     /// pushes.
     pub(crate) tasks: BackgroundTasks,
@@ -117,6 +121,8 @@ impl IngesterState {
             flush_requested,
             stopping: CancellationToken::new(),
             log: OpenLog::default(),
+            log_health: Arc::new(HealthCheck::new("log", "writing", Severity::Failing)),
+            delete_times: Mutex::default(),
             tasks: BackgroundTasks::default(),
             old_logs: Mutex::default(),
             cleanup_requested: Notify::new(),
@@ -139,6 +145,18 @@ impl IngesterState {
     /// while logs are replayed.
     pub(crate) fn dedup_key(&self, tenant: &TenantId, service_name: &str, id: ProfileId) -> DedupKey {
         DedupKey::new(tenant, self.catalog.tenant_erasure_count(tenant), service_name, id)
+    }
+
+    /// Records that a delete may just have removed profiles of the tenant. Queriers without the bucket learn of it from query results.
+    pub(crate) fn record_delete(&self, tenant: &TenantId) {
+        let now = self.clock.monotonic();
+        let mut times = self.delete_times.lock();
+        times.retain(|_, at| now.saturating_sub(*at) < UNCONFIRMED_CATALOG_AGE_MAX);
+        times.insert(tenant.clone(), now);
+    }
+
+    pub(crate) fn time_since_delete(&self, tenant: &TenantId) -> Option<Duration> {
+        self.delete_times.lock().get(tenant).map(|at| self.clock.monotonic().saturating_sub(*at))
     }
 
     /// Returns the write-ahead log to which pushes are currently appended.

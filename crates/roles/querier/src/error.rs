@@ -24,6 +24,14 @@ pub enum QuerierError {
         /// The value of `querier.timeout`.
         timeout: Duration,
     },
+    /// The query took too long while the bucket was sick.
+    #[error(
+        "the query took longer than {timeout:?}, because the server's object store is slow or down: try the last minutes, or again later"
+    )]
+    BucketTimeout {
+        /// The value of `querier.timeout`.
+        timeout: Duration,
+    },
     /// The tenant's blocks or the set of ingesters changed during every attempt of the query.
     #[error(
         "the query failed after {attempts} attempts, because the stored blocks or the ingesters of tenant {tenant} changed during each attempt. Wait a moment and try again (last cause: {last})"
@@ -42,7 +50,7 @@ impl HasErrorCode for QuerierError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::TooManyQueries { .. } => ErrorCode::ResourceExhausted,
-            Self::Timeout { .. } => ErrorCode::DeadlineExceeded,
+            Self::Timeout { .. } | Self::BucketTimeout { .. } => ErrorCode::DeadlineExceeded,
             Self::TooManyReplans { .. } => ErrorCode::Unavailable,
         }
     }

@@ -1,6 +1,8 @@
 //! Queries ingesters and store-gateways at one catalog version, and retries at a newer version if data has moved in the meantime
 //! (docs/design/catalog.md#each-row-once).
 
+mod outage;
+
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,13 +20,14 @@ use futures::FutureExt as _;
 use futures::future::{BoxFuture, Either, select, try_join_all};
 use tracing::Instrument as _;
 
+use self::outage::PlannedQuery;
 use crate::error::QuerierError;
 use crate::failover::FailoverDeadline;
 use crate::members::AllIngesters;
 use crate::merge::{await_and_charge, gather, merge};
 use crate::metrics::Metrics;
 use crate::plan::{Catalog, Plan};
-use crate::recent_catalog::SeenRing;
+use crate::recent_catalog::{BACKGROUND_CATALOG_AGE_MAX, SeenRing};
 use crate::request::RequestState;
 use crate::request_view::RequestView;
 use crate::tenant_label::{CorrectionsByTenant, TenantQuery};
@@ -80,7 +83,8 @@ macro_rules! span {
 impl FanOut {
     /// Returns the cached catalog, if a background request may plan with it.
     pub(crate) fn find_recent_catalog(&self, tenant: &TenantId, ring_epoch: u64) -> Option<Arc<CatalogState>> {
-        self.catalog.recent_state(tenant, self.seen_ring.find_catalog_age_max(ring_epoch, &self.clock))
+        self.catalog
+            .recent_state(tenant, self.seen_ring.find_age(ring_epoch, &self.clock).min(BACKGROUND_CATALOG_AGE_MAX))
     }
 
     /// Runs the query for each tenant and merges the results.
@@ -151,6 +155,7 @@ impl FanOut {
             // Read the list of ingesters before the catalog. An ingester that leaves between the two reads has first written its rows to
             // blocks, so the catalog lists them.
             let IngesterMembershipSnapshot { epoch, members, marking } = self.ingesters.all();
+            self.seen_ring.record(epoch, &self.clock);
             let ring = Arc::clone(&self.ingesters);
             let clock = Arc::clone(&self.clock);
             // With partial results, the query does not wait for an unreachable ingester. Another ingester may still answer from its log.
@@ -167,7 +172,11 @@ impl FanOut {
             let cached = std::mem::take(&mut may_be_cached).then(|| self.find_recent_catalog(tenant, epoch));
             let (state, answer) = match cached.flatten() {
                 Some(state) => (Arc::clone(&state), Box::pin(self.run_plan(view, &ingesters, plan(&state))).await),
-                None => self.query_newest_version(view, tenant, epoch, &ingesters, plan).await?,
+                None => {
+                    let confirmed = self.query_newest_version(view, tenant, epoch, &ingesters, &plan);
+                    let query = PlannedQuery { tenant, ring_epoch: epoch, ingesters: &ingesters, plan: &plan };
+                    Box::pin(self.query_despite_outage(confirmed, query)).await?
+                }
             };
             let (cause, message) = match answer {
                 Ok(answer) if answer.stats.ring_epoch > epoch => {

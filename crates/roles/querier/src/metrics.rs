@@ -12,6 +12,8 @@ flamelake_runtime::metrics! {
             "Blocks that were not requested from store-gateways, because an ingester still had their rows in memory.";
         replans: IntCounterVec = "flamelake_querier_replans_total", "Queries that were planned again because data had moved, by cause.",
             &["cause"];
+        answers_without_bucket: IntCounter = "flamelake_querier_answers_without_bucket_total",
+            "Queries that were answered with a cached catalog, because the bucket was down or slow.";
         partial_answers: IntCounter = "flamelake_querier_partial_answers_total", "Answers that left out damaged or missing data.";
     }
 }

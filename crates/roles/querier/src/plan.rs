@@ -17,6 +17,7 @@ use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampNs, label_name};
 use flamelake_query_model::query::{Kind, PartialAnswer, PartialResult, Query, QueryStats, Reads, Selection};
+use flamelake_runtime::health::Severity;
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 
 use crate::marked::MarkedIngesters;
@@ -38,6 +39,11 @@ pub(crate) trait Catalog: Send + Sync {
 
     /// Returns the cached state if the bucket has confirmed it within `age_max`.
     fn recent_state(&self, _tenant: &TenantId, _age_max: Duration) -> Option<Arc<CatalogState>> {
+        None
+    }
+
+    /// Says how badly this process reads the bucket. `None` if reading works.
+    fn bucket_sickness(&self) -> Option<Severity> {
         None
     }
 
@@ -64,6 +70,10 @@ impl Catalog for CatalogStore {
 
     fn recent_state(&self, tenant: &TenantId, age_max: Duration) -> Option<Arc<CatalogState>> {
         self.recent_state(tenant, age_max)
+    }
+
+    fn bucket_sickness(&self) -> Option<Severity> {
+        self.bucket_sickness()
     }
 
     async fn partition_list(&self, tenant: &TenantId, block: Ulid) -> Option<PartitionList> {
@@ -187,12 +197,17 @@ impl Plan {
         }
     }
 
-    /// Makes this the plan of a background request. Its catalog may lack the newest marks, so it goes to all ingesters.
+    /// Makes this the plan of a background request, whose catalog may come from the cache.
     pub(crate) fn into_background(mut self) -> Self {
         self.ingesters.is_background = true;
         for request in self.gateways.iter_mut().chain(&mut self.narrowed) {
             request.is_background = true;
         }
+        self.into_unconfirmed()
+    }
+
+    /// Sends this plan to all ingesters, because its catalog may lack the newest marks.
+    pub(crate) fn into_unconfirmed(self) -> Self {
         Self { marked: MarkedIngesters::Unknown, ..self }
     }
 

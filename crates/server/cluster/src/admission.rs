@@ -10,7 +10,8 @@ use flamelake_api::roles::{
 };
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_query_model::query::PartialAnswer;
-use flamelake_ring::RingHandle;
+use flamelake_ring::{ClusterRole, MemberId, RingHandle};
+use flamelake_runtime::health::Severity;
 
 /// Whether this process's ingester accepts pushes. The code that joins and leaves the cluster sets this state, and every push checks it.
 #[derive(Clone, Debug, Default)]
@@ -19,11 +20,19 @@ pub(crate) struct Admission(Arc<State>);
 #[derive(Debug, Default)]
 struct State {
     registered: AtomicBool,
+    /// Whether this process has seen a member list with its own registration.
+    has_joined: AtomicBool,
     /// When the ingester became read-only, in Unix milliseconds, or 0 if it is not read-only.
     read_only_since_ms: AtomicI64,
 }
 
 impl Admission {
+    /// Starts answering queries. Call it once the member list has this run of the process. Each answer then shows by its ring epoch that
+    /// the ingester has restarted, which a querier with an old catalog must know.
+    pub(crate) fn open_for_queries(&self) {
+        self.0.has_joined.store(true, Ordering::Release);
+    }
+
     /// Starts accepting pushes. Call it only after the queriers know this ingester, because their queries would otherwise miss the pushed
     /// profiles.
     pub(crate) fn open(&self) {
@@ -96,11 +105,28 @@ impl IngesterAdminApi for AdmittingSingleIngester {
     }
 }
 
-/// Wraps the ingester of a cluster member. It accepts pushes only while the process is registered in the cluster and is not read-only.
+/// Wraps the ingester of a cluster member. It accepts pushes only while the process is registered in the cluster, is not read-only, and
+/// has not been relieved because it is failing.
 pub(crate) struct AdmittingIngester {
     pub(crate) inner: Arc<dyn IngesterApi>,
     pub(crate) admission: Admission,
     pub(crate) ring: RingHandle,
+    pub(crate) own: MemberId,
+}
+
+impl AdmittingIngester {
+    /// Distributors normally avoid a relieved ingester. One that does not know yet must not wait for a timeout.
+    fn check_health(&self) -> Result<(), StatusError> {
+        let snapshot = self.ring.snapshot();
+        let relieved = snapshot.get(&self.own).filter(|seen| seen.relieved_roles.contains(&ClusterRole::Ingester));
+        match relieved.and_then(|seen| seen.health.sickness.as_ref()) {
+            Some(sickness) if sickness.severity == Severity::Failing => Err(StatusError::new(
+                ErrorCode::FailedPrecondition,
+                format!("this ingester accepts no pushes, because it cannot use its {}", sickness.cause),
+            )),
+            _ => Ok(()),
+        }
+    }
 }
 
 #[async_trait]
@@ -108,6 +134,7 @@ impl IngesterAppendApi for AdmittingIngester {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         // If this check fails, the pushed profiles have certainly not been stored, so the distributor may try another ingester.
         self.admission.check()?;
+        self.check_health()?;
         self.inner.append(request).await
     }
 }
@@ -115,6 +142,9 @@ impl IngesterAppendApi for AdmittingIngester {
 #[async_trait]
 impl IngesterQueryApi for AdmittingIngester {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+        if !self.admission.0.has_joined.load(Ordering::Acquire) {
+            return Err(StatusError::unavailable("this ingester is starting"));
+        }
         let mut answer = self.inner.query(request).await?;
         answer.stats.ring_epoch = answer.stats.ring_epoch.max(self.ring.member_list_version());
         Ok(answer)
@@ -202,8 +232,12 @@ mod tests {
         let ring = Ring::open_with_member_store(Arc::new(InMemoryMemberStore::new()), RingConfig::default(), deps);
         let ring = ring.await.unwrap();
         let admission = Admission::default();
-        let admitting =
-            AdmittingIngester { inner: Arc::new(AcceptingIngester), admission: admission.clone(), ring: ring.handle() };
+        let admitting = AdmittingIngester {
+            inner: Arc::new(AcceptingIngester),
+            admission: admission.clone(),
+            ring: ring.handle(),
+            own: MemberId::parse("a").unwrap(),
+        };
         let append = || admitting.append(AppendRequest::new(TenantId::anonymous(), vec![bytes::Bytes::new()]));
         assert_eq!(append().await.unwrap_err().code, ErrorCode::FailedPrecondition);
         admission.open();
@@ -228,6 +262,8 @@ mod tests {
             is_background: false,
             memory: QueryMemoryAccount::default(),
         };
+        assert_eq!(admitting.query(request.clone()).await.unwrap_err().code, ErrorCode::Unavailable);
+        admission.open_for_queries();
         assert_eq!(admitting.query(request).await.unwrap().stats.ring_epoch, ring.handle().member_list_version());
     }
 }

@@ -88,6 +88,12 @@ impl ClusterBroadcaster for ClusterRequestBroadcaster {
             snapshot.members().iter().filter(|seen| seen.healthy).map(|seen| &seen.member).collect();
         self.peers.retain_peers(|address| others.iter().any(|member| member.address == address));
         others.retain(|member| member.id != self.own_id && role.is_none_or(|role| member.roles.contains(&role)));
+        // A relieved querier checks no services, so waiting for its part would only hold up the others.
+        if matches!(topic, ClusterBroadcastTopic::Checks) {
+            let is_relieved =
+                |id| snapshot.get(id).is_some_and(|seen| seen.relieved_roles.contains(&ClusterRole::Querier));
+            others.retain(|member| !is_relieved(&member.id));
+        }
         let calls = join_all(others.iter().map(|member| self.call(member, topic, request.clone())));
         let (own, answers) = futures::join!(self.answer(topic as u32, &request), calls);
         others

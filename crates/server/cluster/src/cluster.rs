@@ -7,13 +7,15 @@ use std::time::Duration;
 use flamelake_api::roles::IngesterApi;
 use flamelake_ingester::{Ingester, RingRegistrar};
 use flamelake_ring::{
-    ClusterRole, IngesterReadOnlyStatus, MemberId, MemberIdentity, MemberLifecycleState, Ring, RingError, RingHandle,
+    ClusterRole, IngesterReadOnlyStatus, MemberId, MemberIdentity, MemberLifecycleState, MemberStatus, Ring, RingError,
+    RingHandle,
 };
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 use tracing::warn;
 
 use crate::admission::{Admission, AdmittingIngester, AdmittingSingleIngester};
+use crate::health::{HealthMonitor, OwnHealth};
 use crate::members::LocalRingView;
 use crate::recovery::Recoverer;
 use crate::registration::Registration;
@@ -61,6 +63,8 @@ pub struct Cluster {
     members: Arc<LocalRingView>,
     registration: Arc<Registration>,
     admission: Admission,
+    health: OwnHealth,
+    remote: Arc<dyn MemberConnector>,
     /// Whether the process leaves the ring at SIGTERM.
     leaves: AtomicBool,
     /// Whether an orderly shutdown has begun. It stays false if the process stops because one of its components has failed.
@@ -79,7 +83,7 @@ impl Cluster {
             ring.handle(),
             instance.clone(),
             admission.clone(),
-            remote,
+            Arc::clone(&remote),
             SharedClock::clone(&clock),
             config.lease_ttl,
         );
@@ -92,6 +96,8 @@ impl Cluster {
             members: Arc::new(members),
             registration: Arc::new(registration),
             admission,
+            health: OwnHealth::default(),
+            remote,
             clock,
         }
     }
@@ -109,6 +115,33 @@ impl Cluster {
     /// Returns the lookup through which the roles of this process find the cluster's ingesters and store-gateways.
     pub fn members(&self) -> Arc<LocalRingView> {
         Arc::clone(&self.members)
+    }
+
+    /// The health of this process.
+    pub fn health(&self) -> &OwnHealth {
+        &self.health
+    }
+
+    /// Whether this process is sick, and healthier members do all its work. Load balancers should then avoid it.
+    pub fn is_relieved(&self) -> bool {
+        self.ring.handle().snapshot().get(&self.instance.id).is_some_and(MemberStatus::is_fully_relieved)
+    }
+
+    /// Waits until [`is_relieved`](Self::is_relieved) has this value.
+    pub async fn wait_until_relieved_is(&self, is_relieved: bool) {
+        self.ring.handle().wait_for_snapshot(|_| self.is_relieved() == is_relieved).await;
+    }
+
+    pub(crate) fn health_monitor(&self) -> HealthMonitor {
+        HealthMonitor {
+            own_id: self.instance.id.clone(),
+            own: self.health.clone(),
+            is_alone: self.config.is_alone,
+            ring: self.ring_handle(),
+            members: self.members(),
+            remote: Arc::clone(&self.remote),
+            clock: SharedClock::clone(&self.clock),
+        }
     }
 
     /// Whether this is a single server.
@@ -129,7 +162,12 @@ impl Cluster {
         let admitting: Arc<dyn IngesterApi> = if self.config.is_alone {
             Arc::new(AdmittingSingleIngester { inner: ingester, admission })
         } else {
-            Arc::new(AdmittingIngester { inner: ingester, admission, ring: self.ring_handle() })
+            Arc::new(AdmittingIngester {
+                inner: ingester,
+                admission,
+                ring: self.ring_handle(),
+                own: self.instance.id.clone(),
+            })
         };
         self.members.set_ingester(Arc::clone(&admitting));
         admitting
@@ -141,7 +179,6 @@ impl Cluster {
             ring: self.ring_handle(),
             own: self.instance.id.clone(),
             ingester: Arc::clone(ingester),
-            members: self.members(),
             clock: SharedClock::clone(&self.clock),
         }
     }

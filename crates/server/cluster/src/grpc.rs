@@ -8,9 +8,10 @@ use flamelake_ingester::RemoteIngester;
 use flamelake_model::StatusError;
 use flamelake_ring::ClusterMemberRecord;
 use flamelake_rpc::peer::PeerChannels;
+use flamelake_runtime::health::Sickness;
 use flamelake_store_gateway::RemoteStoreGateway;
 
-use crate::member_rpc::{view, wait_for_epoch};
+use crate::member_rpc::{health, view, wait_for_epoch};
 use crate::remote::MemberConnector;
 use crate::ring_view::{KnownIngester, VersionedIngesterList};
 
@@ -37,6 +38,10 @@ impl MemberConnector for GrpcMemberConnector {
 
     async fn wait_for_epoch(&self, member: &ClusterMemberRecord, epoch: u64) -> Result<u64, StatusError> {
         wait_for_epoch(&self.0, member, epoch).await
+    }
+
+    async fn health(&self, member: &ClusterMemberRecord) -> Result<Option<Sickness>, StatusError> {
+        health(&self.0, member).await
     }
 
     async fn view(&self, of: &KnownIngester) -> Result<VersionedIngesterList, StatusError> {

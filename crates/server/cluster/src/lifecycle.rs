@@ -5,7 +5,7 @@
 //! 2. The process reads the ring and watches it for changes ([`ProcessLifecycle::supervise_membership`]).
 //! 3. The roles are built. An ingester replays its older logs and is supervised from then on ([`ProcessLifecycle::supervise_ingester`]).
 //! 4. The background tasks start ([`ProcessLifecycle::spawn_background_task`]).
-//! 5. The process joins the ring and starts accepting pushes ([`ProcessLifecycle::run`]).
+//! 5. The process joins the ring, starts accepting pushes, and follows the health of all members ([`ProcessLifecycle::run`]).
 //!
 //! Shutdown, in which each step begins when the previous one has finished or timed out:
 //! 1. The process refuses new pushes, so distributors send them elsewhere. If it leaves permanently, it commits all rows and leaves the
@@ -112,6 +112,7 @@ impl ProcessLifecycle {
         self.0
             .set_shutdown_stage_of_next_tasks(INGESTER)
             .spawn_task("ingester", MARGIN, |stop| until_failed(stop, failed));
+        cluster.health().add_checks([ingester.log_health()]);
         let recoverer = cluster.recoverer(ingester);
         self.spawn_background_task("recovery of lost ingesters", |stop| recoverer.run(stop));
     }
@@ -144,6 +145,10 @@ impl ProcessLifecycle {
         self.run_startup_step(cluster.join()).await??;
         self.spawn_background_task("announcements", |stop| async move {
             stop.run_until_cancelled(announcer).await.unwrap_or(())
+        });
+        let monitor = cluster.health_monitor();
+        self.spawn_background_task("health of members", |stop| async move {
+            stop.run_until_cancelled(monitor.run()).await.unwrap_or(())
         });
         let leave = async {
             serve.await;

@@ -1,5 +1,5 @@
 //! Client and server of the gRPC service `flamelake.member.v1`. Through it, a process reports which version (epoch) of the cluster's member
-//! list it has, and which ingesters are in that list.
+//! list it has, which ingesters are in that list, and whether it is sick.
 //!
 //! A joining ingester uses the service to wait until the other members know about it, before it accepts pushes. A process that gets no
 //! updates from etcd uses it to fetch the list from the ingesters.
@@ -13,8 +13,10 @@ use flamelake_model::StatusError;
 use flamelake_ring::{ClusterMemberRecord, RingHandle};
 use flamelake_rpc::peer::{self, PeerChannels};
 use flamelake_runtime::clock::SharedClock;
+use flamelake_runtime::health::{Severity, Sickness};
 use tonic::{Request, Response, Status};
 
+use crate::health::OwnHealth;
 use crate::ring_view::{KnownIngester, VersionedIngesterList};
 
 /// How long this process waits for the version of the member list that a caller asks about. After that, it answers with the version that it
@@ -26,13 +28,18 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 struct MemberRpc {
     ring: RingHandle,
+    health: OwnHealth,
     clock: SharedClock,
 }
 
 /// Builds the gRPC service through which other members ask for this process's list of ingesters and its version. It is served on the
 /// internal port.
-pub fn member_list_grpc_service(ring: RingHandle, clock: SharedClock) -> MemberServiceServer<impl MemberService> {
-    MemberServiceServer::new(MemberRpc { ring, clock })
+pub fn member_list_grpc_service(
+    ring: RingHandle,
+    health: OwnHealth,
+    clock: SharedClock,
+) -> MemberServiceServer<impl MemberService> {
+    MemberServiceServer::new(MemberRpc { ring, health, clock })
 }
 
 #[tonic::async_trait]
@@ -44,7 +51,9 @@ impl MemberService for MemberRpc {
             _ = self.ring.wait_for_snapshot(|snapshot| snapshot.member_list_version() >= request.epoch) => {}
             () = self.clock.sleep(EPOCH_WAIT) => {}
         }
-        Ok(Response::new(v1::NoteResponse { epoch: self.ring.member_list_version() }))
+        let encode = |Sickness { severity, cause, detail }| v1::Sickness { severity: severity as u32, cause, detail };
+        let sickness = self.health.sickness().map(encode);
+        Ok(Response::new(v1::NoteResponse { epoch: self.ring.member_list_version(), sickness }))
     }
 
     async fn view(&self, request: Request<v1::ViewRequest>) -> Result<Response<v1::ViewResponse>, Status> {
@@ -62,11 +71,27 @@ pub(crate) async fn wait_for_epoch(
     member: &ClusterMemberRecord,
     epoch: u64,
 ) -> Result<u64, StatusError> {
+    Ok(note(peers, member, epoch).await?.epoch)
+}
+
+/// Asks `member` whether it is sick. Every member has seen epoch 0, so the call does not wait.
+pub(crate) async fn health(
+    peers: &PeerChannels,
+    member: &ClusterMemberRecord,
+) -> Result<Option<Sickness>, StatusError> {
+    let decode = |v1::Sickness { severity, cause, detail }| {
+        let mild = [Severity::CutOff, Severity::Slow].into_iter().find(|known| *known as u32 == severity);
+        Sickness { severity: mild.unwrap_or(Severity::Failing), cause, detail }
+    };
+    Ok(note(peers, member, 0).await?.sickness.map(decode))
+}
+
+async fn note(peers: &PeerChannels, member: &ClusterMemberRecord, epoch: u64) -> Result<v1::NoteResponse, StatusError> {
     let mut client = MemberServiceClient::new(peers.channel(&member.address)?);
     let request = peer::build_peer_request(v1::NoteRequest { epoch }, CALL_TIMEOUT);
     let answer =
         client.note(request).await.map_err(|status| peer::error_from_peer_status(member.id.as_str(), &status))?;
-    Ok(answer.into_inner().epoch)
+    Ok(answer.into_inner())
 }
 
 /// Asks the ingester `of` for its list of all ingesters in the cluster, and for the version of that list.

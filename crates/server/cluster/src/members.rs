@@ -103,9 +103,9 @@ impl LocalRingView {
         self.ring.snapshot().querier_for_service(tenant, service).is_some_and(|member| member.id == self.own)
     }
 
-    /// Whether the cluster can assign work to this process: it is alive and `ACTIVE`, and can read the current storage format.
-    pub fn can_be_assigned_work(&self) -> bool {
-        self.ring.snapshot().members().iter().any(|seen| seen.member.id == self.own && seen.accepts_work())
+    /// Whether the cluster can assign the work of `role` to this process.
+    pub fn can_be_assigned_work(&self, role: ClusterRole) -> bool {
+        self.ring.snapshot().members().iter().any(|seen| seen.member.id == self.own && seen.accepts_work(role))
     }
 
     /// Whether this process merges the tenant's blocks. While the ring changes, this may be true in two processes.
@@ -329,7 +329,7 @@ impl StoreGatewayLocator for LocalRingView {
     }
 
     async fn wait_until_readable(&self) {
-        self.until_any(ClusterRole::StoreGateway, MemberStatus::accepts_work).await;
+        self.until_any(ClusterRole::StoreGateway, |seen| seen.accepts_work(ClusterRole::StoreGateway)).await;
     }
 
     async fn ping(&self, name: &str) {

@@ -10,7 +10,7 @@ use flamelake_runtime::clock::SharedClock;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::members::{LocalRingView, takeover_candidates};
+use crate::members::takeover_candidates;
 
 /// How often the ring is checked for lost ingesters.
 const TICK: Duration = Duration::from_millis(500);
@@ -23,7 +23,6 @@ pub(crate) struct Recoverer {
     pub(crate) ring: RingHandle,
     pub(crate) own: MemberId,
     pub(crate) ingester: Arc<Ingester>,
-    pub(crate) members: Arc<LocalRingView>,
     pub(crate) clock: SharedClock,
 }
 
@@ -38,7 +37,6 @@ impl Recoverer {
         let mut listed = self.clock.monotonic();
         loop {
             self.clock.sleep(TICK).await;
-            self.members.close_old_connections();
             for member in self.ring.members_due_for_recovery_or_removal() {
                 if member.has_wal_in_object_store() && self.is_chosen_to_recover(member.id.as_str()) {
                     self.recover(&member).await;

@@ -145,6 +145,7 @@ impl Registration {
             snapshot.get(&self.instance.id).is_some_and(|seen| seen.member.incarnation == self.instance.incarnation)
         };
         let snapshot = self.ring.wait_for_snapshot(is_in).await;
+        self.admission.open_for_queries();
         // If this member was read-only before it restarted or registered again, keep it read-only.
         self.admission.set_read_only(snapshot.get(&self.instance.id).and_then(|seen| seen.member.read_only_since_ms));
         let others = snapshot.members().iter().filter(|seen| seen.member.id != self.instance.id && seen.healthy);

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use flamelake_api::roles::{IngesterApi, StoreGatewayApi};
 use flamelake_model::StatusError;
 use flamelake_ring::ClusterMemberRecord;
+use flamelake_runtime::health::Sickness;
 
 use crate::ring_view::{KnownIngester, VersionedIngesterList};
 
@@ -22,6 +23,9 @@ pub trait MemberConnector: Debug + Send + Sync {
     /// Asks `member` which version of the cluster's member list it has. If that version is below `epoch`, the member waits briefly for an
     /// update before it answers.
     async fn wait_for_epoch(&self, member: &ClusterMemberRecord, epoch: u64) -> Result<u64, StatusError>;
+
+    /// Asks `member` whether it is sick.
+    async fn health(&self, member: &ClusterMemberRecord) -> Result<Option<Sickness>, StatusError>;
 
     /// Asks the ingester `of` for its list of all ingesters in the cluster, and for the version of that list.
     async fn view(&self, of: &KnownIngester) -> Result<VersionedIngesterList, StatusError>;

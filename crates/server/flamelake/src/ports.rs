@@ -18,6 +18,7 @@ use flamelake_rpc::{
     ServerMetrics, ServiceHealth,
 };
 use flamelake_runtime::clock::SharedClock;
+use tokio::sync::oneshot;
 
 use crate::access::access_on_admin_port_without_tokens;
 use crate::admin::{self, StatusState, starting_routes};
@@ -46,9 +47,8 @@ pub(crate) struct Ports {
     clock: SharedClock,
     public: DeferredRoutes,
     admin: DeferredRoutes,
-    /// The internal gRPC port, or `None` outside a cluster. It is bound at once but serves nothing during startup, because other members do
-    /// not call a process before it has joined.
-    internal: Option<Server>,
+    /// Takes the routes of the internal gRPC port. `None` outside a cluster.
+    internal: Option<oneshot::Sender<Router>>,
     pub(crate) listening: ListenAddresses,
 }
 
@@ -122,6 +122,7 @@ impl Ports {
         if let Some(admin) = admin {
             run(lifecycle, "admin port", &base, admin, admin_routes.router(early));
         }
+        let internal = internal.map(|port| run_internal(lifecycle, &base, port));
         let clock = Arc::clone(clock);
         Ok(Self { config: base, metrics, clock, public: public_routes, admin: admin_routes, internal, listening })
     }
@@ -129,7 +130,6 @@ impl Ports {
     /// Starts to serve the contributed routes. The status routes of `admin` are on both the public port and the admin port.
     pub(crate) fn serve(
         self,
-        lifecycle: &mut ProcessLifecycle,
         process: &Process,
         guard: AccessGuard,
         health: &ServiceHealth,
@@ -196,8 +196,9 @@ impl Ports {
         let operators =
             build(operators.with_auth_guard(Some(guard.clone().for_admin_port(access_on_admin_port_without_tokens))))?;
         self.public.set(build(public.with_auth_guard(Some(guard)))?);
-        if let Some(port) = self.internal {
-            run(lifecycle, "internal port", &self.config, port, build(members)?);
+        if let Some(routes) = self.internal {
+            // Sending fails only if the process is stopping.
+            let _ = routes.send(build(members)?);
         }
         self.admin.set(operators);
         Ok(())
@@ -239,6 +240,22 @@ async fn bind(host: &str, port: u16, config: ServerConfig, metrics: &ServerMetri
 
 fn run(lifecycle: &mut ProcessLifecycle, name: &'static str, config: &ServerConfig, port: Server, app: Router) {
     lifecycle.spawn_server(name, config.drain_timeout, |stop| port.run(app, stop));
+}
+
+/// Refuses connections until the routes arrive. After a restart, other members may still take this process for the earlier one, and must
+/// learn at once that it serves nothing.
+fn run_internal(lifecycle: &mut ProcessLifecycle, config: &ServerConfig, port: Server) -> oneshot::Sender<Router> {
+    let (sender, routes) = oneshot::channel();
+    lifecycle.spawn_server("internal port", config.drain_timeout, |stop| async move {
+        let routes = tokio::select! {
+            biased;
+            Ok(routes) = routes => routes,
+            () = stop.cancelled() => return,
+            () = port.refuse_connections() => return,
+        };
+        port.run(routes, stop).await;
+    });
+    sender
 }
 
 /// Declares the methods of the public API, so that those without a handler respond with `unimplemented`. The service for recording rules is

@@ -1,5 +1,5 @@
-//! Reloads files while the server runs: tenant limits, tokens and certificates. An invalid file changes nothing. Its error is logged once,
-//! and a metric shows it until the file is valid again.
+//! Reloads files while the server runs: tenant limits, tokens, certificates and the bucket's credentials. An invalid file changes nothing.
+//! Its error is logged once, and a metric shows it until the file is valid again.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use flamelake_auth::TokensFile;
 use flamelake_config::TenantLimits;
+use flamelake_object_storage::Bucket;
 use flamelake_rpc::tls::{ListenerTlsAcceptor, PeerTlsConnector};
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::format_error_chain;
@@ -64,6 +65,13 @@ impl Reloadable for PeerTlsConnector {
     }
 }
 
+impl Reloadable for Bucket {
+    fn reload(&self) -> Result<bool, Box<dyn Error + Send + Sync>> {
+        // Files are reloaded on a blocking thread, which may wait.
+        Ok(tokio::runtime::Handle::current().block_on(self.reload_credentials())?)
+    }
+}
+
 /// Periodically reloads all registered files.
 pub(crate) struct Reloader {
     files: Vec<File>,
@@ -96,6 +104,10 @@ impl Reloader {
 
     pub(crate) fn watch_tokens(&mut self, tokens: &Arc<TokensFile>) {
         self.add("tokens", Arc::clone(tokens) as _);
+    }
+
+    pub(crate) fn watch_bucket(&mut self, bucket: &Bucket) {
+        self.add("bucket", Arc::new(bucket.clone()));
     }
 
     pub(crate) fn watch_tls(&mut self, tls: &Tls) {

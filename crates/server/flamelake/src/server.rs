@@ -6,6 +6,7 @@ use anyhow::Context as _;
 use flamelake_auth::AccessGuard;
 use flamelake_cluster::{Cluster, ProcessLifecycle};
 use flamelake_config::{ConfigOutputMode, ConfiguredValues, render_config_as_yaml};
+use flamelake_object_storage::Bucket;
 use flamelake_rpc::ServiceHealth;
 use flamelake_runtime::clock::SystemClock;
 use flamelake_runtime::{Readiness, inject_task_panic, listen_for_sigterm_or_sigint};
@@ -36,6 +37,7 @@ const SECRET: &str = "the cluster's secret in the bucket";
 const REPLAY: &str = "replay of older logs";
 const BUCKET: &str = "the bucket, which another server has taken over";
 const START: &str = "start";
+const HEALTH: &str = "health (healthier members do its work, and /ring says why)";
 
 /// Runs until SIGTERM or SIGINT. `flamelake_cluster::ProcessLifecycle` defines the order in which the parts stop.
 pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> anyhow::Result<()> {
@@ -85,7 +87,7 @@ pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> any
     lifecycle.supervise_membership(&cluster);
 
     // 3. Build the roles. An ingester replays its older logs now.
-    let built = Box::pin(wiring::build(&process, &cluster, bucket));
+    let built = Box::pin(wiring::build(&process, &cluster, bucket.clone()));
     let system = lifecycle.run_startup_step(built).await?.context("start")?;
     let ingester = system.ingester.clone();
     let ownership = system.ownership.clone();
@@ -93,13 +95,14 @@ pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> any
 
     // 4. Serve the routes of all parts, and start their tasks.
     let admin = StatusState { ingester: ingester.clone().map(|ingester| ingester as _), ..admin };
-    let (guard, mut parts) = parts(&process, &cluster, &admin, system)?;
+    let (guard, mut parts) = parts(&process, &cluster, &bucket, &admin, system)?;
     let tasks = std::mem::take(&mut parts.tasks);
-    ports.serve(&mut lifecycle, &process, guard, &state.health, &admin, parts)?;
+    ports.serve(&process, guard, &state.health, &admin, parts)?;
     for begin in tasks.into_iter().chain(secret.tasks) {
         begin(&mut lifecycle);
     }
     state.report_shutdown(&mut lifecycle);
+    state.follow_health(&cluster, &mut lifecycle);
     if let Some(ownership) = &ownership {
         state.watch_ownership(ownership, &mut lifecycle);
     }
@@ -133,6 +136,7 @@ pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> any
 fn parts(
     process: &Process,
     cluster: &Arc<Cluster>,
+    bucket: &Bucket,
     admin: &StatusState,
     system: BuiltRoles,
 ) -> anyhow::Result<(AccessGuard, Contribution)> {
@@ -142,11 +146,25 @@ fn parts(
     let mut reloader = Reloader::new(registry);
     reloader.watch_limits(&system.limits);
     reloader.watch_tls(tls);
+    let is_remote = !matches!(settings.storage.backend.as_str(), "filesystem" | "in-memory");
+    if is_remote {
+        reloader.watch_bucket(bucket);
+    }
+    let mut bucket_health = Contribution::default();
+    // A single server on its own disk has nothing to gain from tests.
+    if is_remote || settings.has_peers() {
+        cluster.health().add_checks(bucket.health_checks());
+        let bucket = bucket.clone();
+        let tests_when_idle = settings.has_peers();
+        let watch = async move { bucket.watch_health(tests_when_idle).await };
+        bucket_health = bucket_health.with_finite_task("health of the bucket", watch);
+    }
     let (guard, sign_on) = guard::open(process, &system, &mut reloader)?;
     let control = IngesterControl::new(cluster, system.ingester.as_ref(), &admin.readiness);
     let parts = [
         system.contribution,
         sign_on,
+        bucket_health,
         admin::contribution(admin.clone()),
         ingester_routes::contribution(control),
         self_profiling::contribution(process, cluster.local_member_id().to_string())?,
@@ -185,6 +203,21 @@ impl State {
     fn set_ready(&self, is_ready: bool) {
         self.readiness.set_condition(START, is_ready);
         self.health.set_serving("", is_ready);
+    }
+
+    /// Reports the process as not ready while it is sick and healthier members do its work.
+    fn follow_health(&self, cluster: &Arc<Cluster>, lifecycle: &mut ProcessLifecycle) {
+        let cluster = Arc::clone(cluster);
+        let readiness = Arc::clone(&self.readiness);
+        let health = self.health.clone();
+        lifecycle.spawn_background_task("readiness", |stop| async move {
+            let mut is_relieved = false;
+            while stop.run_until_cancelled(cluster.wait_until_relieved_is(!is_relieved)).await.is_some() {
+                is_relieved = !is_relieved;
+                readiness.set_condition(HEALTH, !is_relieved);
+                health.set_serving("", readiness.check_all_conditions().is_ok());
+            }
+        });
     }
 
     /// Marks a single server as not ready once another one has replaced it, so that load balancers stop sending it requests.

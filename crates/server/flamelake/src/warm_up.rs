@@ -54,7 +54,9 @@ struct Owners(BTreeMap<MemberId, Vec<u32>>);
 
 impl Owners {
     fn of(ring: &RingSnapshot) -> Self {
-        let usable = ring.members_with_role(ClusterRole::StoreGateway).filter(|seen| seen.accepts_work());
+        let usable = ring
+            .members_with_role(ClusterRole::StoreGateway)
+            .filter(|seen| seen.accepts_work(ClusterRole::StoreGateway));
         Self(usable.map(|seen| (seen.member.id.clone(), seen.member.tokens.clone())).collect())
     }
 

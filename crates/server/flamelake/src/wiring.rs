@@ -150,7 +150,11 @@ fn membership(deps: &Deps<'_>) -> Contribution {
     let ring = deps.cluster.ring_handle();
     Contribution {
         operators: RouterBuilder::new().with_http_routes(flamelake_ring::ring_admin_routes(ring.clone())),
-        members: RouterBuilder::new().with_grpc_service(member_list_grpc_service(ring, Arc::clone(deps.clock))),
+        members: RouterBuilder::new().with_grpc_service(member_list_grpc_service(
+            ring,
+            deps.cluster.health().clone(),
+            Arc::clone(deps.clock),
+        )),
         ..Contribution::default()
     }
 }

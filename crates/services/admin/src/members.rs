@@ -219,6 +219,12 @@ impl AdminService {
                 Some(Err(error)) => unwell(error.message),
                 None => unwell("the member has stopped, or cannot reach etcd".to_owned()),
             });
+            // Other problems, such as outdated tenants, usually follow from a sickness.
+            if let (Some(sickness), Some(health)) = (&member.sickness, &mut member.health) {
+                let work = if member.relieved_roles.is_empty() { "" } else { ", and others do its work" };
+                health.problem = format!("the member is sick{work} ({sickness})");
+                health.runbook = "members.md#flamelakemembersick".to_owned();
+            }
         }
         ring
     }

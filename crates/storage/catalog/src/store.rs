@@ -139,6 +139,11 @@ impl CatalogStore {
         self.inner.upgrade.record_new_installation(false);
     }
 
+    /// Says how badly this process reads the bucket. `None` if reading works.
+    pub fn bucket_sickness(&self) -> Option<flamelake_runtime::health::Severity> {
+        self.inner.bucket.sickness_of_reads().map(|sickness| sickness.severity)
+    }
+
     /// Returns the cached state without sending a request. It may be outdated.
     pub fn cached_state(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
         self.cache_for(tenant).get(tenant).map(|confirmed| confirmed.state)

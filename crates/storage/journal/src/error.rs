@@ -65,6 +65,12 @@ pub enum JournalError {
         /// Name of the log: `<ingester>/<epoch>`.
         log: String,
     },
+    /// A write has been under way for so long that a push behind it would only time out.
+    #[error("the server's storage has not completed a write to the write-ahead log for {seconds} s: try again later")]
+    Stalled {
+        /// How long the write has been under way.
+        seconds: u64,
+    },
     /// The write-ahead log is being closed, and accepts no more pushes.
     #[error("the write-ahead log is closed, usually because the ingester is stopping or starting a new log: try again")]
     Closed,
@@ -182,7 +188,7 @@ impl HasErrorCode for JournalError {
                 ErrorCode::ResourceExhausted
             }
             Self::Apply { .. } => ErrorCode::Internal,
-            Self::Locked { .. } | Self::Config { .. } => ErrorCode::FailedPrecondition,
+            Self::Locked { .. } | Self::Config { .. } | Self::Stalled { .. } => ErrorCode::FailedPrecondition,
             Self::Damaged { .. } | Self::Missing { .. } => ErrorCode::DataLoss,
             Self::Vanished { .. } => ErrorCode::Aborted,
             Self::Storage(error) => error.code(),

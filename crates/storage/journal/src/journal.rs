@@ -19,6 +19,7 @@ mod uncovered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use flamelake_model::TenantId;
 use flamelake_runtime::{BackgroundTasks, SupervisorError, boxed};
@@ -33,6 +34,8 @@ use uncovered::UncoveredBytes;
 
 /// Queued bytes are counted in semaphore permits of this size.
 const PERMIT_BYTES: usize = 1024;
+/// New entries are refused once a write has been under way for this long.
+const STALLED_AFTER: Duration = Duration::from_secs(10);
 /// Maximum size of a single entry.
 const ENTRY_BYTES_MAX: usize = BODY_BYTES_MAX / 2;
 /// A segment of up to this size is encoded and applied on async threads. Each step takes a few milliseconds, and runs for one segment at a time.
@@ -106,6 +109,8 @@ struct Shared {
     /// The earlier logs of this process that accept no more writes, each with the number of its last durable segment.
     ended: Mutex<Vec<(LogId, u64)>>,
     durable: AtomicU64,
+    /// When the write that is under way began.
+    write_began: Mutex<Option<Duration>>,
     uncovered: Mutex<UncoveredBytes>,
     late: Mutex<Option<UnconfirmedSegment>>,
     failed: watch::Sender<Option<JournalError>>,
@@ -150,6 +155,7 @@ impl Journal {
             open: Mutex::new(open),
             ended: Mutex::default(),
             durable: AtomicU64::new(1),
+            write_began: Mutex::default(),
             uncovered: Mutex::new(UncoveredBytes::new(config.bytes_max.0)),
             late: Mutex::default(),
             failed: watch::Sender::new(None),
@@ -186,7 +192,7 @@ impl Journal {
     /// even if the caller is cancelled.
     ///
     /// After an error, the entry is not acknowledged, but it may have been stored and reappear when the log is replayed. Only the error
-    /// code `resource_exhausted` guarantees that it was not stored.
+    /// codes `resource_exhausted` and `failed_precondition` guarantee that it was not stored.
     pub async fn append(&self, entry: JournalEntry) -> Result<u64, JournalError> {
         self.append_with_decoded_payload(entry, None).await
     }
@@ -215,6 +221,10 @@ impl Journal {
         let bytes = entry.encoded_len();
         if bytes > ENTRY_BYTES_MAX {
             return Err(JournalError::TooLarge { bytes, bytes_max: ENTRY_BYTES_MAX });
+        }
+        let time_in_write = self.time_in_write();
+        if time_in_write >= STALLED_AFTER {
+            return Err(JournalError::Stalled { seconds: time_in_write.as_secs() });
         }
         let uncovered = self.unflushed_bytes();
         let bytes_max = self.shared.config.bytes_max.0;
@@ -252,6 +262,12 @@ impl Journal {
             return Err(JournalError::Closed);
         }
         Ok(LogPosition { log_name: now, segment_number: seq })
+    }
+
+    /// Returns for how long the current write has been under way, or zero between writes.
+    pub fn time_in_write(&self) -> Duration {
+        let began = *self.shared.write_began.lock();
+        began.map_or(Duration::ZERO, |began| self.shared.store.clock().monotonic().saturating_sub(began))
     }
 
     /// Returns the number of the last durable segment in the current log.

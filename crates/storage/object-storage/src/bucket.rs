@@ -3,12 +3,14 @@
 pub(crate) mod arbiter;
 mod create;
 mod folders;
+mod health;
 pub(crate) mod local_cache;
 pub(crate) mod size_limit;
 pub(crate) mod upload;
 
 use std::fmt;
 use std::ops::Range;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -16,6 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::{SharedClock, SystemClock};
+use futures::future::{Either, select};
 use futures::stream::{self, StreamExt, TryStreamExt};
 use object_store::list::PaginatedListStore;
 use object_store::path::Path;
@@ -25,6 +28,7 @@ use tokio::sync::Semaphore;
 use tracing::{Instrument as _, Span};
 
 use self::arbiter::ConcurrentWriteArbiter;
+use self::health::BucketHealth;
 use self::local_cache::ObjectDiskCache;
 use self::size_limit::SizeLedger;
 use self::upload::ObjectUpload;
@@ -33,8 +37,9 @@ use crate::error::StorageError;
 use crate::hedge::{HedgeBudget, hedged};
 use crate::leftovers::is_file_of_finder;
 use crate::metrics::Metrics;
+use crate::open::renewal::Renewal;
 use crate::ranges;
-use crate::retry::{RetryPolicy, is_transient, with_timeout};
+use crate::retry::{RetryPolicy, is_transient};
 
 /// Maximum number of objects in one listing. More is an error, which keeps memory bounded.
 const LIST_OBJECTS_MAX: usize = 2_000_000;
@@ -128,6 +133,11 @@ struct Inner {
     local_cache: Option<ObjectDiskCache>,
     disk: Option<Arc<Disk>>,
     sizes: Option<Arc<SizeLedger>>,
+    health: Arc<BucketHealth>,
+    /// Builds the clients of a remote store again when its credentials change.
+    renewal: Option<Arc<Renewal>>,
+    /// Whether the store has refused to list from a key, as the directory buckets of S3 do.
+    lacks_listing_offsets: Arc<AtomicBool>,
 }
 
 impl fmt::Debug for Bucket {
@@ -164,6 +174,9 @@ impl Bucket {
                 local_cache: None,
                 disk: None,
                 sizes: None,
+                health: Arc::default(),
+                renewal: None,
+                lacks_listing_offsets: Arc::default(),
             }),
         }
     }
@@ -183,6 +196,22 @@ impl Bucket {
     /// Uses a separate client of the same store to list page by page.
     pub(crate) fn with_pages(self, pages: Option<Arc<dyn PaginatedListStore>>) -> Self {
         Self { inner: Arc::new(Inner { pages, ..self.clone_inner() }) }
+    }
+
+    pub(crate) fn with_renewal(self, renewal: Option<Arc<Renewal>>) -> Self {
+        Self { inner: Arc::new(Inner { renewal, ..self.clone_inner() }) }
+    }
+
+    /// Reads the files with the store's credentials and CA certificates again, and returns whether they have changed. After an error, the
+    /// last valid ones stay in use.
+    pub async fn reload_credentials(&self) -> Result<bool, StorageError> {
+        let Some(renewal) = &self.inner.renewal else { return Ok(false) };
+        renewal.renew_if_changed(&self.path("get", health::KEY)?, &self.inner.clock).await
+    }
+
+    /// Whether listings from a key read the whole folder, because the store has refused to begin at a key.
+    pub(crate) fn lacks_listing_offsets(&self) -> bool {
+        self.inner.lacks_listing_offsets.load(Ordering::Relaxed)
     }
 
     /// Makes an external service (`arbiter`) decide which of several concurrent put-if-absent calls succeeds. Use it for stores that lack
@@ -221,6 +250,9 @@ impl Bucket {
             local_cache: local_cache.clone(),
             disk: disk.clone(),
             sizes: sizes.clone(),
+            health: Arc::clone(&self.inner.health),
+            renewal: self.inner.renewal.clone(),
+            lacks_listing_offsets: Arc::clone(&self.inner.lacks_listing_offsets),
         }
     }
 
@@ -285,6 +317,10 @@ impl Bucket {
     pub fn check_free_space_for_block(&self, bytes: u64, purpose: SpacePurpose) -> Result<(), StorageError> {
         let has_room = self.inner.disk.as_ref().is_none_or(|disk| disk.has_room_for_block(bytes, purpose));
         if has_room { Ok(()) } else { Err(StorageError::OnlyReserveLeft) }
+    }
+
+    pub(crate) fn pages(&self) -> Option<&dyn PaginatedListStore> {
+        self.inner.pages.as_deref()
     }
 
     pub(crate) fn arbiter(&self) -> Option<Arc<dyn ConcurrentWriteArbiter>> {
@@ -510,13 +546,22 @@ impl Bucket {
         after: Option<&str>,
     ) -> Result<Vec<StoredObjectMetadata>, StorageError> {
         let path = self.path("list", prefix.trim_end_matches('/'))?;
-        let offset = after.map(|key| self.path("list", key)).transpose()?;
+        let offset = after.filter(|_| !self.lacks_listing_offsets()).map(|key| self.path("list", key)).transpose()?;
         let list = || async {
             let listing = self.inner.store.list(Some(&path)).take(LIST_OBJECTS_MAX + 1);
             listing.try_collect::<Vec<ObjectMeta>>().await
         };
         let found = match &self.inner.pages {
-            Some(pages) => self.list_pages(&**pages, prefix, &path, offset.as_ref(), LIST_OBJECTS_MAX + 1).await?,
+            Some(pages) => {
+                match self.list_pages(&**pages, prefix, &path, offset.as_ref(), LIST_OBJECTS_MAX + 1).await {
+                    Err(error) if offset.is_some() && error.failure().is_some_and(|failure| failure.is_bad_request) => {
+                        let all = self.list_pages(&**pages, prefix, &path, None, LIST_OBJECTS_MAX + 1).await?;
+                        self.inner.lacks_listing_offsets.store(true, Ordering::Relaxed);
+                        all
+                    }
+                    found => found?,
+                }
+            }
             None => self.request("list", prefix, 64 << 20, list).await?,
         };
         if found.len() > LIST_OBJECTS_MAX {
@@ -545,7 +590,7 @@ impl Bucket {
         Ok(names)
     }
 
-    fn path(&self, operation: &'static str, key: &str) -> Result<Path, StorageError> {
+    pub(crate) fn path(&self, operation: &'static str, key: &str) -> Result<Path, StorageError> {
         Path::parse(format!("{}{key}", self.inner.prefix)).map_err(|source| StorageError::Other {
             operation,
             key: key.to_owned(),
@@ -586,6 +631,29 @@ impl Bucket {
         self.request(operation, key, bytes, || hedged(clock, after, hedges, count, &attempt)).await
     }
 
+    /// Runs one attempt with a timeout. If it fails or is late, the bucket's health is tested.
+    async fn run_attempt<T>(
+        &self,
+        operation: &'static str,
+        key: &str,
+        bytes: u64,
+        attempt: impl Future<Output = Result<T, object_store::Error>>,
+    ) -> Result<T, StorageError> {
+        let Inner { clock, retry, health, .. } = &*self.inner;
+        let timeout = retry.timeout_for(bytes);
+        let deadline = health.wait_for_deadline(clock, operation, bytes, timeout);
+        let result = match select(pin!(attempt), pin!(deadline)).await {
+            Either::Left((result, _)) => result.map_err(|source| StorageError::from_store(operation, key, source)),
+            Either::Right(_) => Err(StorageError::TimedOut {
+                operation,
+                key: key.to_owned(),
+                timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
+            }),
+        };
+        health.record(operation, &result, clock.monotonic());
+        result
+    }
+
     /// Runs a request that cannot be retried.
     pub(crate) async fn request_once<T>(
         &self,
@@ -594,9 +662,9 @@ impl Bucket {
         bytes: u64,
         attempt: impl Future<Output = Result<T, object_store::Error>>,
     ) -> Result<T, StorageError> {
-        let Inner { clock, retry, metrics, .. } = &*self.inner;
+        let Inner { clock, metrics, .. } = &*self.inner;
         let started = clock.monotonic();
-        let request = with_timeout(clock, retry.timeout_for(bytes), operation, key, attempt);
+        let request = self.run_attempt(operation, key, bytes, attempt);
         let result = request.instrument(span_of(operation, key)).await;
         let taken = clock.monotonic().saturating_sub(started).as_secs_f64();
         metrics.requests.with_label_values(&[operation, outcome(&result)]).observe(taken);
@@ -616,7 +684,7 @@ impl Bucket {
         let span = span_of(operation, key);
         let mut number = 1;
         let result = loop {
-            let request = with_timeout(clock, retry.timeout_for(bytes), operation, key, attempt());
+            let request = self.run_attempt(operation, key, bytes, attempt());
             let result = request.instrument(span.clone()).await;
             let error = match result {
                 Ok(value) => break Ok(value),

@@ -57,12 +57,12 @@ flamelake_config::section! {
         /// Region of the bucket. Empty: `AWS_REGION` of the environment, or else `us-east-1`.
         "storage.s3.region" => pub region: String = String::new(),
         /// Access key ID. Empty: credentials of the environment, or the role of the machine.
-        "storage.s3.access-key-id" => pub access_key_id: String = String::new(),
+        "storage.s3.access-key-id" => pub access_key_id: Secret = Secret::default(),
         /// Secret access key.
         "storage.s3.secret-access-key" => pub secret_access_key: Secret = Secret::default(),
         /// If true, use HTTP instead of HTTPS.
         "storage.s3.insecure" => pub insecure: bool = false,
-        /// PEM file with CA certificates for the endpoint, in addition to those of the machine. It is read at startup.
+        /// PEM file with CA certificates for the endpoint, in addition to those of the machine.
         "storage.s3.tls-ca-path" => pub tls_ca_path: String = String::new(),
         /// If true, requests name the bucket in the path instead of in the host name. If false, the first request determines which form a
         /// custom endpoint accepts. The path is always used with an IP address, and on AWS for a bucket name with dots.

@@ -25,6 +25,8 @@ pub(crate) struct Failure {
     pub(crate) is_transient: bool,
     /// Whether the store responded with status 429.
     pub(crate) is_throttled: bool,
+    /// Whether the store calls the request invalid or unsupported.
+    pub(crate) is_bad_request: bool,
 }
 
 impl Failure {
@@ -36,6 +38,8 @@ impl Failure {
             text: cause.advice(error).map_or_else(|| description.clone(), |advice| format!("{advice} ({description})")),
             is_transient: matches!(error, Generic { .. } | JoinError { .. }),
             is_throttled: cause.status() == Some(429),
+            is_bad_request: cause.is_unsupported()
+                || matches!(cause.code(), Some("InvalidArgument" | "InvalidRequest")),
         }
     }
 }

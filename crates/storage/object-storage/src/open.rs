@@ -5,17 +5,20 @@ mod checksums;
 mod endpoint;
 mod federation;
 mod gcs;
+pub(crate) mod renewal;
 mod s3;
 
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flamelake_runtime::clock::SharedClock;
 use object_store::list::PaginatedListStore;
 use object_store::local::LocalFileSystem;
 use object_store::memory::InMemory;
 use object_store::{BackoffConfig, ClientOptions, ObjectStore, RetryConfig};
 
+use self::renewal::Renewal;
 use crate::address_style::DetectedStyle;
 use crate::config::FilesystemConfig;
 use crate::disk::Disk;
@@ -27,6 +30,26 @@ trait Remote: ObjectStore + PaginatedListStore {}
 
 impl<T: ObjectStore + PaginatedListStore> Remote for T {}
 
+/// The clients of one remote store, which differ in how long they retry.
+struct RemoteClients {
+    requests: Arc<dyn Remote>,
+    uploads: Arc<dyn Remote>,
+}
+
+impl RemoteClients {
+    fn open(config: &StorageConfig, found: &DetectedStyle, clock: &SharedClock) -> Result<Self, StorageError> {
+        let timeout = config.request_timeout;
+        let open = |retry: RetryConfig| -> Result<Arc<dyn Remote>, StorageError> {
+            Ok(match config.backend.as_str() {
+                "s3" => s3::open(&config.s3, timeout, &retry, found)?,
+                "gcs" => Arc::new(gcs::open(&config.gcs, timeout, retry, clock)?),
+                _ => Arc::new(azure::open(&config.azure, timeout, retry)?),
+            })
+        };
+        Ok(Self { requests: open(client_retry())?, uploads: open(upload_retry())? })
+    }
+}
+
 impl Bucket {
     /// Opens the bucket that the configuration names. This sends no request, so call [`probe_put_if_absent`](Self::probe_put_if_absent)
     /// next.
@@ -37,18 +60,13 @@ impl Bucket {
             hedge_after: config.hedge_after,
             ..RetryPolicy::default()
         };
-        let timeout = config.request_timeout;
         let local = config.backend == "filesystem";
+        let is_remote = matches!(config.backend.as_str(), "s3" | "gcs" | "azure");
         let found = DetectedStyle::default();
-        let remote = |retry_config: RetryConfig| -> Result<Option<Arc<dyn Remote>>, StorageError> {
-            Ok(match config.backend.as_str() {
-                "s3" => Some(s3::open(&config.s3, timeout, &retry_config, &found)?),
-                "gcs" => Some(Arc::new(gcs::open(&config.gcs, timeout, retry_config, &deps.clock)?)),
-                "azure" => Some(Arc::new(azure::open(&config.azure, timeout, retry_config)?)),
-                _ => None,
-            })
-        };
-        let client = remote(client_retry())?;
+        let clock = Arc::clone(&deps.clock);
+        let open = Box::new(move |config: &StorageConfig| RemoteClients::open(config, &found, &clock));
+        let renewal = is_remote.then(|| Renewal::new(config, open)).transpose()?.map(Arc::new);
+        let client = renewal.as_ref().map(|renewal| Arc::clone(&renewal.requests));
         let store: Arc<dyn ObjectStore> = match (client.clone(), config.backend.as_str()) {
             (Some(store), _) => store,
             (None, "filesystem") => folder(config.filesystem.dir.as_ref())?,
@@ -63,11 +81,11 @@ impl Bucket {
             // With injected faults, even a local folder is retried like a remote store.
             Some(faulty) => (faulty, None, None, retry),
             None if local => (store, None, None, local_retry()),
-            None => (store, remote(upload_retry())?, client, retry),
+            None => (store, renewal.as_ref().map(|renewal| Arc::clone(&renewal.uploads)), client, retry),
         };
         let uploads = uploads.map(|store| store as Arc<dyn ObjectStore>);
         let pages = pages.map(|store| store as Arc<dyn PaginatedListStore>);
-        let bucket = Self::from_store(store, retry, deps).with_uploads(uploads).with_pages(pages);
+        let bucket = Self::from_store(store, retry, deps).with_uploads(uploads).with_pages(pages).with_renewal(renewal);
         let bucket = if config.backend == "gcs" { bucket.with_soft_delete() } else { bucket };
         let bucket = if config.backend == "azure" { bucket.with_possible_folders() } else { bucket };
         let FilesystemConfig { dir, reserve_bytes } = &config.filesystem;
@@ -174,7 +192,7 @@ mod tests {
         S3Config {
             endpoint: format!("http://{address}"),
             bucket_name: "b".to_owned(),
-            access_key_id: "id".to_owned(),
+            access_key_id: flamelake_config::Secret::new("id"),
             secret_access_key: flamelake_config::Secret::new("secret"),
             ..S3Config::default()
         }
@@ -186,7 +204,9 @@ mod tests {
         let changes: [(&str, &str, Change); 10] = [
             ("s3", "storage.s3.endpoint", |config| config.s3.endpoint = "${S3_HOST}:9000".to_owned()),
             ("s3", "storage.s3.bucket-name", |config| config.s3.bucket_name = "my profiles".to_owned()),
-            ("s3", "storage.s3.access-key-id", |config| config.s3.access_key_id = "id\n".to_owned()),
+            ("s3", "storage.s3.access-key-id", |config| {
+                config.s3.access_key_id = flamelake_config::Secret::new("id\n")
+            }),
             ("s3", "storage.s3.region", |config| config.s3.region = "eu-north-1\n".to_owned()),
             ("s3", "storage.s3.region", |config| {
                 config.s3.region = "EU (Paris)".to_owned();

@@ -39,6 +39,29 @@ impl Bucket {
             }
         }
     }
+
+    /// Counts the objects of a small folder in pages of two, which tests paging without a thousand objects. `None` if the store has no pages.
+    pub(crate) async fn count_objects_in_small_pages(&self, folder: &str) -> Result<Option<usize>, StorageError> {
+        const PAGES_MAX: usize = 100;
+        let Some(pages) = self.pages() else { return Ok(None) };
+        let prefix = format!("{}/", self.path("list", folder.trim_end_matches('/'))?);
+        let mut count = 0;
+        let mut token = None;
+        for _ in 0..PAGES_MAX {
+            let page = || {
+                let page_token = Option::clone(&token);
+                let options = PaginatedListOptions { page_token, max_keys: Some(2), ..PaginatedListOptions::default() };
+                pages.list_paginated(Some(&prefix), options)
+            };
+            let page = self.request("list", folder, 0, page).await?;
+            count += page.result.objects.len();
+            token = page.page_token;
+            if token.is_none() {
+                break;
+            }
+        }
+        Ok(Some(count))
+    }
 }
 
 #[cfg(test)]

@@ -31,8 +31,8 @@ pub struct StoreFeatureCheck {
 
 impl Bucket {
     /// Checks that the store's conditional creates are atomic. For each of several keys, the probe sends two concurrent creates and then a
-    /// third. Only one may succeed, the object must hold its bytes, and a listing must show it. Otherwise the error says what to do. This
-    /// takes about 40 small requests.
+    /// third. Only one may succeed, the object must hold its bytes, and a listing must show it. The probe also lists from a key, and reads a
+    /// size and a byte range. An error says what to do. This takes about 40 small requests.
     ///
     /// A local folder on a full disk passes without being checked, so that its data can still be read. That is safe, because a folder
     /// creates objects with hard links. Without support for those, creates fail instead of overwriting.
@@ -74,8 +74,11 @@ impl Bucket {
         let creates = bucket.probe_rounds(&folder).await;
         let creates =
             creates.map(|()| "only one of several concurrent creates succeeds; log.arbiter can stay empty".to_owned());
+        let needs_arbiter = creates.is_err();
         let mut findings = vec![
             finding("conditional creates", creates),
+            finding("listings", bucket.probe_listings(&format!("{folder}/listings")).await),
+            finding("overwrites and copies", bucket.probe_copies(&format!("{folder}/copies"), needs_arbiter).await),
             finding("uploads in parts", bucket.probe_parts(&format!("{folder}/parts")).await),
         ];
         if should_check_versioning {
@@ -89,6 +92,76 @@ impl Bucket {
         }
         findings.push(finding("deletes", bucket.probe_deletes(&folder).await));
         findings
+    }
+
+    /// Tests listings of folders and of more than one page. [`probe_in`](Self::probe_in) tests those from a key.
+    async fn probe_listings(&self, folder: &str) -> Result<String, StorageError> {
+        let keys = ["a/1", "a/2", "b/1"].map(|name| format!("{folder}/{name}"));
+        for key in &keys {
+            self.put(key, Bytes::new()).await?;
+        }
+        let prefix = format!("{folder}/");
+        if self.list_folders(&prefix).await? != ["a", "b"] {
+            return unusable("LIST with a delimiter does not return the folders");
+        }
+        if self.count_objects_in_small_pages(&prefix).await?.is_some_and(|count| count != keys.len()) {
+            return unusable("LIST loses or repeats objects when it continues on the next page");
+        }
+        Ok(match self.lacks_listing_offsets() {
+            true => {
+                "the store cannot list from a key (start-after), so whole folders are listed, which takes more requests"
+            }
+            false => "by folder, page by page, and from a key",
+        }
+        .to_owned())
+    }
+
+    /// A running server copies objects only if it `needs_arbiter`.
+    async fn probe_copies(&self, folder: &str, needs_arbiter: bool) -> Result<String, StorageError> {
+        let [source, target] = ["source", "target"].map(|name| format!("{folder}/{name}"));
+        for text in ["old", "newer"] {
+            self.put(&source, text.into()).await?;
+        }
+        if self.get(&source).await? != "newer" {
+            return unusable("an overwritten object was read back with its old content");
+        }
+        let can_copy =
+            self.copy(&source, &target).await.is_ok() && self.get(&target).await.is_ok_and(|it| it == "newer");
+        self.delete(&source).await?;
+        if self.get_object_metadata(&source).await?.is_some() {
+            return unusable("HEAD still finds a deleted object");
+        }
+        match (can_copy, needs_arbiter) {
+            (true, _) => Ok("both were read back correctly".to_owned()),
+            (false, false) => {
+                Ok("overwrites work, but copies do not: a backup cannot be restored over existing data".to_owned())
+            }
+            (false, true) => unusable("copies do not work, and log.arbiter needs them"),
+        }
+    }
+
+    /// Tests the ways in which the objects `keys` of `folder` are read, other than whole.
+    async fn probe_reads(&self, folder: &str, keys: &[String]) -> Result<(), StorageError> {
+        let prefix = format!("{folder}/");
+        let first = &keys[0];
+        let range = 1..3;
+        let (later, metadata, whole, part) = futures::join!(
+            self.list_after(&prefix, Some(first)),
+            self.get_object_metadata(first),
+            self.get(first),
+            self.get_ranges(first, std::slice::from_ref(&range)),
+        );
+        let whole = whole?;
+        if !later?.iter().map(|entry| &entry.key).eq(&keys[1..]) {
+            return unusable("LIST from a key (start-after) does not return the later objects");
+        }
+        if metadata?.is_none_or(|metadata| metadata.bytes != whole.len() as u64) {
+            return unusable("HEAD does not return the size of an object that was just written");
+        }
+        if part?.first().map(|part| &part[..]) != whole.get(1..3) {
+            return unusable("a read of a byte range returns other bytes");
+        }
+        Ok(())
     }
 
     async fn probe_parts(&self, key: &str) -> Result<String, StorageError> {
@@ -148,7 +221,7 @@ impl Bucket {
         let listed: BTreeSet<String> =
             self.list(&format!("{folder}/")).await?.into_iter().map(|entry| entry.key).collect();
         if keys.iter().all(|key| listed.contains(key)) {
-            return Ok(());
+            return self.probe_reads(folder, &keys).await;
         }
         refuse("LIST does not show objects that were just written, but listings must be strongly consistent")
     }
@@ -186,6 +259,10 @@ fn names_in(folder: &str) -> Vec<String> {
 /// The warning for a bucket that keeps old versions.
 pub const BUCKET_VERSIONING_WARNING: &str = "the bucket keeps old versions: without the lifecycle rules of docs/operations/storage.md, everything that is \
     deleted is still stored and billed, and listings get slower until ingesters cannot start";
+
+fn unusable<T>(fault: &str) -> Result<T, StorageError> {
+    Err(StorageError::Unusable { reason: format!("{fault}. Use one of the stores in docs/operations/storage.md") })
+}
 
 fn refuse(fault: &str) -> Result<(), StorageError> {
     let reason = format!(

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SharedClock;
-use futures::future::{Either, select};
 
 use crate::StorageError;
 
@@ -72,25 +71,6 @@ impl RetryPolicy {
 /// Returns a random number from 0 to 1.
 fn jitter(clock: &SharedClock) -> f64 {
     (clock.random() & 0xffff) as f64 / f64::from(0xffff)
-}
-
-/// Runs one attempt with a timeout.
-pub(crate) async fn with_timeout<T>(
-    clock: &SharedClock,
-    timeout: Duration,
-    operation: &'static str,
-    key: &str,
-    attempt: impl Future<Output = Result<T, object_store::Error>>,
-) -> Result<T, StorageError> {
-    let attempt = std::pin::pin!(attempt);
-    match select(attempt, clock.sleep(timeout)).await {
-        Either::Left((result, _)) => result.map_err(|source| StorageError::from_store(operation, key, source)),
-        Either::Right(_) => Err(StorageError::TimedOut {
-            operation,
-            key: key.to_owned(),
-            timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
-        }),
-    }
 }
 
 /// Whether the same request can succeed if it is retried.

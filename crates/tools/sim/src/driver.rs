@@ -12,6 +12,7 @@ use flamelake_model::TenantId;
 use http::StatusCode;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
 use rand::{RngExt, SeedableRng};
 use tokio::sync::oneshot;
 use tracing_subscriber::filter::dynamic_filter_fn;
@@ -28,6 +29,7 @@ use crate::plan::{Plan, TENANTS, draw};
 use crate::plant::PlantedBug;
 use crate::process::Process;
 use crate::report::SimulationReport;
+use crate::sickness::{self, HEALTH_MOVES_WORK_WITHIN, LOAD_BALANCER};
 use crate::step::{Delete, EtcdFault, ProcessKind, Step, StoreFaultRates};
 use crate::wiring::{ProcessContext, outcome_name};
 use crate::world::{Event, ProcessId, World, panic_text};
@@ -140,6 +142,8 @@ struct Driver {
     restart_delays: BTreeMap<ProcessId, Duration>,
     ledger: Arc<Mutex<Ledger>>,
     final_check: FinalCheck,
+    /// Whether a push or a query that begins now must succeed.
+    demands_success: bool,
     events: u64,
     done: bool,
 }
@@ -158,7 +162,9 @@ struct FinalCheck {
 
 impl Driver {
     fn new(world: Arc<World>, seed: u64) -> Self {
-        let Plan { steps, names } = draw(&mut StdRng::seed_from_u64(seed ^ 0x706c_616e), Layout(seed));
+        let rng = &mut StdRng::seed_from_u64(seed ^ 0x706c_616e);
+        let Plan { steps, names } =
+            if sickness::is_run_of_sickness(seed) { sickness::draw(rng) } else { draw(rng, Layout(seed)) };
         for (at, step) in steps {
             world.schedule(at, Event::Step(step));
         }
@@ -171,6 +177,7 @@ impl Driver {
             restart_delays: BTreeMap::new(),
             ledger: Arc::default(),
             final_check: FinalCheck::default(),
+            demands_success: false,
             events: 0,
             done: false,
         }
@@ -304,6 +311,11 @@ impl Driver {
                 self.world.trace("world", || format!("{a} and {b} reach each other again"));
                 self.world.set_cut(&a, &b, false);
             }
+            Step::SetLinkFault { name, to, fault } => {
+                self.world.trace("world", || format!("the link from {name} to {to}: {fault:?}"));
+                self.world.set_link_fault(&name, to, fault);
+            }
+            Step::DemandSuccess(demands_success) => self.demands_success = demands_success,
             Step::SetStoreFaultRates(fault_rates, time) => {
                 self.world.trace("world", || format!("object store fault rates: {fault_rates:?}"));
                 self.world.set_fault_rates(fault_rates);
@@ -478,13 +490,32 @@ impl Driver {
         self.start(name, ProcessKind::Ingester);
     }
 
+    /// Returns a function that fails the run if a push or a query fails although it must succeed.
+    fn judge_failure(&self) -> impl Fn(&str) + use<> {
+        let world = self.demands_success.then(|| Arc::clone(&self.world));
+        move |failure| {
+            if let Some(world) = &world {
+                world.fail(format!("health: over {HEALTH_MOVES_WORK_WITHIN:?} after the last fault, {failure}"));
+            }
+        }
+    }
+
     fn front(&self, name: &str) -> Option<(ProcessId, FrontEnd)> {
+        if name == LOAD_BALANCER {
+            let running = self.kinds.keys().filter_map(|name| self.front(name));
+            let ready: Vec<_> = running.filter(|(_, front)| !front.cluster.is_relieved()).collect();
+            if ready.is_empty() {
+                self.judge_failure()("no front-end process is ready");
+            }
+            return self.world.draw(|rng| ready.choose(rng).cloned());
+        }
         let process = self.alive(name)?;
         Some((process, self.processes[process].endpoints.front()?))
     }
 
     fn push(&mut self, front: &str, tenant: &'static str, frames: &[(u32, &'static str)]) {
         let Some((process, front)) = self.front(front) else { return };
+        let judge_failure = self.judge_failure();
         let mut names = Vec::new();
         let mut encoded = Vec::new();
         for (number, service) in frames {
@@ -505,6 +536,9 @@ impl Driver {
             };
             for (name, outcome) in names.iter().zip(outcomes) {
                 world.trace(&who, || format!("push of {name}: {}", outcome_name(&outcome)));
+                if let Err(error) = &outcome {
+                    judge_failure(&format!("the push of {name} failed: {error}"));
+                }
                 ledger.lock().record_outcome(tenant, name, outcome.is_ok());
             }
         });
@@ -514,6 +548,7 @@ impl Driver {
     fn query(&self, process: ProcessId, front: FrontEnd, tenant: &'static str, final_check: Option<PendingQueries>) {
         let world = Arc::clone(&self.world);
         let ledger = Arc::clone(&self.ledger);
+        let judge_failure = self.judge_failure();
         let seen = self.final_check.phase > 0 || world.stand_in_answers() == 0;
         let expected = ledger.lock().expected(&world, tenant, seen);
         let who = self.processes[process].name.clone();
@@ -536,6 +571,7 @@ impl Driver {
                     let text = text.replace('\n', " ");
                     world.trace(&who, || format!("query of {tenant} failed: {status} {text}"));
                     ledger.lock().unanswered += 1;
+                    judge_failure(&format!("a query failed: {status} {text}"));
                     let may_be_partial = ledger.lock().has_mistake;
                     if (status == StatusCode::OK && !may_be_partial) || status == StatusCode::INTERNAL_SERVER_ERROR {
                         world.fail(format!("a query returned a partial answer or an internal error, which must not happen: {status} {text}"));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::Body;
 use flamelake_api::roles::{IngesterApi, IngesterAppendApi, IngesterDiscoveryForDeletes};
+use flamelake_cluster::{Cluster, OwnHealth};
 use flamelake_compactor::Compactor;
 use flamelake_ring::RingHandle;
 use flamelake_runtime::clock::SharedClock;
@@ -18,6 +19,7 @@ use tower::ServiceExt as _;
 pub(crate) struct PeerApis {
     pub(crate) ingester: Option<Arc<dyn IngesterApi>>,
     pub(crate) ring: Option<(RingHandle, SharedClock)>,
+    pub(crate) health: Option<OwnHealth>,
 }
 
 /// A shared handle on which a process publishes its endpoints as it starts.
@@ -69,6 +71,7 @@ pub(crate) struct FrontEnd {
     pub(crate) write: Arc<dyn IngesterAppendApi>,
     pub(crate) admin: Arc<dyn IngesterDiscoveryForDeletes>,
     pub(crate) read: Router,
+    pub(crate) cluster: Arc<Cluster>,
 }
 
 impl FrontEnd {

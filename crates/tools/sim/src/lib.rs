@@ -22,6 +22,7 @@ mod delete;
 mod ledger;
 mod plant;
 mod plan;
+mod sickness;
 mod mistake;
 mod driver;
 

@@ -14,7 +14,7 @@ use crate::world::{ETCD, STORE};
 
 /// The tenants that push and query.
 pub(crate) const TENANTS: [&str; 2] = ["red", "blue"];
-const SERVICES: [&str; 3] = ["api", "web", "db"];
+pub(crate) const SERVICES: [&str; 3] = ["api", "web", "db"];
 
 /// The fraction of runs with operator mistakes. In the other runs no row may ever be missing, so every answer is checked in full.
 const MISTAKES_CHANCE: f64 = 0.35;

@@ -13,6 +13,7 @@ use flamelake_model::{StatusError, TenantId};
 use flamelake_query_model::query::PartialAnswer;
 use flamelake_ring::ClusterMemberRecord;
 use flamelake_runtime::clock::SharedClock;
+use flamelake_runtime::health::Sickness;
 use tokio::sync::oneshot;
 
 use crate::endpoints::PeerApis;
@@ -66,6 +67,14 @@ impl MemberConnector for SimRemote {
             Ok(ring.member_list_version())
         };
         self.call("note", member.id.as_str(), &member.address, noted).await
+    }
+
+    async fn health(&self, member: &ClusterMemberRecord) -> Result<Option<Sickness>, StatusError> {
+        let report = |service: PeerApis| async move {
+            let health = service.health.ok_or_else(|| StatusError::unavailable("the simulated process is starting"))?;
+            Ok(health.sickness())
+        };
+        self.call("health", member.id.as_str(), &member.address, report).await
     }
 
     async fn view(&self, of: &KnownIngester) -> Result<VersionedIngesterList, StatusError> {

@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::mistake::Mistake;
+use crate::sickness::LinkFault;
 
 /// The kind of a simulated process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +66,14 @@ pub(crate) enum Step {
         a: String,
         b: String,
     },
+    /// Breaks or repairs the link from one member to the object store or to etcd.
+    SetLinkFault {
+        name: String,
+        to: &'static str,
+        fault: Option<LinkFault>,
+    },
+    /// Sets whether the pushes and queries that begin from now on must succeed.
+    DemandSuccess(bool),
     SetStoreFaultRates(StoreFaultRates, Duration),
     Etcd(EtcdFault, Duration),
     SetClock {

@@ -32,6 +32,7 @@ use crate::endpoints::{Endpoints, FrontEnd, PeerApis, ShutdownMode};
 use crate::layout::{CompactorOwnership, Layout, common_format};
 use crate::mistake::ORPHAN_GRACE;
 use crate::remote::SimRemote;
+use crate::sickness::is_run_of_sickness;
 use crate::world::etcd::SimEtcd;
 use crate::world::store::SimStore;
 use crate::world::{ProcessId, World};
@@ -89,7 +90,8 @@ impl ProcessContext {
             attempts_max: 3,
             backoff: Duration::from_millis(40),
             backoff_max: Duration::from_millis(500),
-            attempt_timeout: Duration::from_millis(900),
+            // With a short timeout, a slow store would be the same as one that hangs.
+            attempt_timeout: Duration::from_millis(if is_run_of_sickness(self.world.seed()) { 30_000 } else { 900 }),
             ..RetryPolicy::default()
         };
         let bucket = Bucket::from_store(store, retry, BucketDependencies::new(Arc::clone(&self.clock), &registry));
@@ -147,7 +149,7 @@ impl ProcessContext {
 
     fn serve(&self, cluster: &Cluster, ingester: Option<Arc<dyn IngesterApi>>) {
         let ring = Some((cluster.ring_handle(), Arc::clone(&self.clock)));
-        self.endpoints.set_service(PeerApis { ingester, ring });
+        self.endpoints.set_service(PeerApis { ingester, ring, health: Some(cluster.health().clone()) });
     }
 
     /// Runs an ingester until it is stopped, or until another process takes over its name.
@@ -158,6 +160,7 @@ impl ProcessContext {
         let members = Arc::downgrade(&cluster.members());
         let Storage { bucket, catalog, registry } =
             self.storage(move || members.upgrade()?.highest_mutually_readable_format());
+        watch_bucket(&mut lifecycle, &cluster, &bucket);
         let journal =
             JournalConfig { url: "bucket".to_owned(), tombstone_keep: TOMBSTONE_KEEP, ..JournalConfig::default() };
         let logs = open_log_store(&journal, &bucket, Arc::clone(&self.clock), &registry).map_err(text)?;
@@ -192,6 +195,7 @@ impl ProcessContext {
         let cluster = self.cluster(&[ClusterRole::Distributor, ClusterRole::Querier]).await?;
         lifecycle.supervise_membership(&cluster);
         let Storage { bucket, catalog, registry } = self.storage(|| None);
+        watch_bucket(&mut lifecycle, &cluster, &bucket);
         let routes = IngesterRouterDeps {
             members: cluster.members(),
             clock: Arc::clone(&self.clock),
@@ -226,7 +230,12 @@ impl ProcessContext {
         });
         let read = PyroscopeApi::new(frontend).http_routes(TenancyMode::Multi);
         self.serve(&cluster, None);
-        self.endpoints.set_front(FrontEnd { write: Arc::new(write), admin: cluster.members(), read });
+        self.endpoints.set_front(FrontEnd {
+            write: Arc::new(write),
+            admin: cluster.members(),
+            read,
+            cluster: Arc::clone(&cluster),
+        });
         self.run_member(lifecycle, &cluster, None, stop).await
     }
 
@@ -290,6 +299,14 @@ impl ProcessContext {
         lifecycle.run(cluster, ingester, serve).await.map_err(|error| format_error_chain(&error))?;
         Ok(why)
     }
+}
+
+fn watch_bucket(lifecycle: &mut ProcessLifecycle, cluster: &Cluster, bucket: &Bucket) {
+    cluster.health().add_checks(bucket.health_checks());
+    let bucket = bucket.clone();
+    lifecycle.spawn_background_task("health of the bucket", |stop| async move {
+        stop.run_until_cancelled(bucket.watch_health(true)).await;
+    });
 }
 
 /// The limits of all tenants. A simulated operator can change the retention.

@@ -22,6 +22,7 @@ use self::store::Objects;
 use crate::endpoints::PeerApis;
 use crate::mistake::RETENTION;
 use crate::plant::PlantedBug;
+use crate::sickness::LinkFault;
 use crate::step::{Step, StoreFaultRates};
 
 /// The start time of every simulation, 2026-11-22T15:00:00Z.
@@ -74,6 +75,7 @@ struct State {
     events: BTreeMap<(Duration, u64), Event>,
     rng: StdRng,
     cut: BTreeSet<(String, String)>,
+    link_faults: BTreeMap<(String, String), LinkFault>,
     fault_rates: StoreFaultRates,
     /// The processes that may have tasks ready to run.
     woken: BTreeSet<ProcessId>,
@@ -99,6 +101,7 @@ impl World {
             events: BTreeMap::new(),
             rng: StdRng::seed_from_u64(seed),
             cut: BTreeSet::new(),
+            link_faults: BTreeMap::new(),
             fault_rates: StoreFaultRates::LOW,
             woken: BTreeSet::new(),
             all_woken: false,
@@ -230,7 +233,23 @@ impl World {
 
     /// Returns true unless the link between `a` and `b` is cut.
     pub(crate) fn can_reach(&self, a: &str, b: &str) -> bool {
-        !self.state.lock().cut.contains(&link(a, b))
+        let is_broken = matches!(self.link_fault(a, b), Some(LinkFault::Fails | LinkFault::Hangs));
+        !is_broken && !self.state.lock().cut.contains(&link(a, b))
+    }
+
+    pub(crate) fn link_fault(&self, a: &str, b: &str) -> Option<LinkFault> {
+        self.state.lock().link_faults.get(&link(a, b)).copied()
+    }
+
+    /// Returns the time that a slow link adds to a request.
+    pub(crate) fn link_delay(&self, a: &str, b: &str) -> Duration {
+        self.link_fault(a, b).map_or(Duration::ZERO, LinkFault::delay)
+    }
+
+    pub(crate) fn set_link_fault(&self, a: &str, b: &str, fault: Option<LinkFault>) {
+        let faults = &mut self.state.lock().link_faults;
+        faults.remove(&link(a, b));
+        faults.extend(fault.map(|fault| (link(a, b), fault)));
     }
 
     pub(crate) fn set_cut(&self, a: &str, b: &str, is_cut: bool) {
@@ -244,6 +263,7 @@ impl World {
 
     pub(crate) fn heal_links(&self) {
         self.state.lock().cut.clear();
+        self.state.lock().link_faults.clear();
     }
 
     pub(crate) fn fault_rates(&self) -> StoreFaultRates {

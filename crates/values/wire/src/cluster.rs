@@ -23,6 +23,12 @@ pub struct ClusterMemberReport {
     pub zone: String,
     pub state: String,
     pub healthy: bool,
+    /// Why the member cannot work well although it is alive, as `CAUSE: DETAILS`. Absent if it can.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sickness: Option<String>,
+    /// The roles whose work healthier members have taken over from this sick member.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub relieved_roles: Vec<String>,
     /// Whether an operator has requested the removal of this member. The cluster first recovers the member's data, and then removes the
     /// member.
     pub forget: bool,

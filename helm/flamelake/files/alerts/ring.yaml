@@ -9,6 +9,13 @@ groups:
         annotations:
           summary: 'A member of the cluster is dead and has not been recovered: queries may fail.'
           runbook_url: docs/runbooks/members.md#flamelakememberunhealthy
+      - alert: FlamelakeMemberSick
+        expr: max by (namespace, member, cause) (flamelake_ring_member_sick) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A member is alive, but cannot work well. Healthier members do its work, if there are any.'
+          runbook_url: docs/runbooks/members.md#flamelakemembersick
       - alert: FlamelakeRingViewsDiffer
         expr: max by (namespace) (flamelake_ring_members) != min by (namespace) (flamelake_ring_members)
         for: 10m

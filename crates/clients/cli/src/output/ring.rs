@@ -42,6 +42,11 @@ pub(crate) fn table(report: &RingReport) -> String {
             row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}", width = *width)).collect();
         let _ = writeln!(text, "{}", padded.join("  ").trim_end());
     }
+    for row in &report.members {
+        if let Some(sickness) = &row.sickness {
+            let _ = writeln!(text, "{} is sick: {sickness}", row.id);
+        }
+    }
     let _ = writeln!(text, "epoch {}", report.epoch);
     text
 }
@@ -49,6 +54,9 @@ pub(crate) fn table(report: &RingReport) -> String {
 /// Formats the state with its flags: `LEAVING,read-only,forget`.
 fn state(row: &ClusterMemberReport) -> String {
     let mut state = row.state.clone();
+    if row.sickness.is_some() {
+        state.push_str(if row.relieved_roles.is_empty() { ",sick" } else { ",sick,relieved" });
+    }
     if row.read_only_since_ms.is_some() {
         state.push_str(",read-only");
     }

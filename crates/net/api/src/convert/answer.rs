@@ -258,6 +258,7 @@ impl From<QueryStats> for v1::QueryStats {
             excluded: stats.excluded,
             ring_epoch: stats.ring_epoch,
             head_start_ns: stats.head_start.map(|start| start.0),
+            time_since_delete_ms: stats.time_since_delete.map(|time| time.as_millis() as u64),
             answered_blocks: stats.answered_blocks,
         }
     }
@@ -271,6 +272,7 @@ impl From<v1::QueryStats> for QueryStats {
             excluded: stats.excluded,
             ring_epoch: stats.ring_epoch,
             head_start: stats.head_start_ns.map(TimestampNs),
+            time_since_delete: stats.time_since_delete_ms.map(std::time::Duration::from_millis),
             answered_blocks: stats.answered_blocks,
         }
     }

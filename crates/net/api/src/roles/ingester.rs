@@ -100,6 +100,9 @@ pub trait IngesterAppendApi: Send + Sync {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError>;
 }
 
+/// While the bucket is down, a query may use a cached catalog up to this age. Ingesters remember a tenant's deletes for as long.
+pub const UNCONFIRMED_CATALOG_AGE_MAX: std::time::Duration = std::time::Duration::from_secs(24 * 3600);
+
 /// Reads the rows that are not in blocks yet.
 #[async_trait]
 pub trait IngesterQueryApi: Send + Sync {

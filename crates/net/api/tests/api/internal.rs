@@ -324,6 +324,7 @@ fn answer(result: PartialResult) -> PartialAnswer {
             excluded: vec!["X: cut".to_owned()],
             ring_epoch: 7,
             head_start: Some(flamelake_model::TimestampNs(-5)),
+            time_since_delete: Some(std::time::Duration::from_millis(7)),
             answered_blocks: vec!["01JD00000000000000000000AA".to_owned()],
         },
     }

@@ -29,13 +29,17 @@ fn row(text: &mut String, member: &ClusterMemberReport, now_ms: i64) {
     let shares: Vec<String> =
         member.shares.iter().map(|(role, share)| format!("{role} {:.1} %", share * 100.0)).collect();
     let alive = match (member.healthy, member.unhealthy_seconds) {
-        (true, _) => "<span class=ok>yes</span>".to_owned(),
+        (true, _) => match &member.sickness {
+            Some(sickness) => format!("<span class=bad>sick</span> ({})", escape(sickness)),
+            None => "<span class=ok>yes</span>".to_owned(),
+        },
         (false, Some(seconds)) => format!("<span class=bad>no, for {}</span>", age(seconds)),
         (false, None) => "<span class=bad>no</span>".to_owned(),
     };
     let state = format!(
-        "{}{}{}",
+        "{}{}{}{}",
         member.state,
+        if member.relieved_roles.is_empty() { "" } else { ", relieved" },
         if member.read_only_since_ms.is_some() { ", read-only" } else { "" },
         if member.forget { ", to be forgotten" } else { "" },
     );

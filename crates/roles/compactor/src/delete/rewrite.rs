@@ -39,6 +39,8 @@ impl Compactor {
         let rewritten = self.rewrite_until_clean(tenant, folder, predicate, list_below_fence).await;
         self.end_removal(tenant, &leaving).await;
         let state = rewritten?;
+        // A querier without the bucket plans with its cached catalog, and learns from the ingesters that this one may list deleted rows.
+        self.flush_ingesters(tenant).await?;
         let remaining = self.find_remaining(tenant, &state, fence, predicate).await?;
         let waiting = self.non_live_blocks(tenant, &state).await?;
         info!(%tenant, delete = %folder.id, version = state.version, "the delete has finished rewriting: no live block contains matching rows");

@@ -15,6 +15,7 @@ use flamelake_model::{TimeRange, TimestampMs, TimestampNs};
 use flamelake_query_model::function_index::{FUNCTION_SEARCH_MATCHES_MAX, FunctionOccurrence, FunctionSearchResult};
 use flamelake_query_model::query::{PartialResult, QueryStats, Selection, kind};
 use flamelake_runtime::clock::SystemClock;
+use flamelake_runtime::health::Severity;
 use parking_lot::Mutex;
 use prometheus::Registry;
 
@@ -545,6 +546,90 @@ async fn bounds_hold_for_the_whole_wherever_its_rows_are() {
                                    limit or a selector";
                     assert_eq!(error, StatusError::resource_exhausted(refusal));
                 }
+            }
+        }
+    }
+}
+
+/// A catalog whose bucket is down. It refuses each load, or hangs if its sickness is known.
+struct CatalogInOutage {
+    cached: Arc<CatalogState>,
+    age: Duration,
+    sickness: Option<Severity>,
+}
+
+#[async_trait]
+impl Catalog for CatalogInOutage {
+    async fn load(&self, _tenant: &TenantId) -> Result<Arc<CatalogState>, StatusError> {
+        match self.sickness {
+            Some(_) => std::future::pending().await,
+            None => Err(StatusError::unavailable("the bucket is down")),
+        }
+    }
+
+    fn cached_state(&self, _tenant: &TenantId) -> Option<Arc<CatalogState>> {
+        None
+    }
+
+    fn recent_state(&self, _tenant: &TenantId, age_max: Duration) -> Option<Arc<CatalogState>> {
+        (self.age < age_max).then(|| Arc::clone(&self.cached))
+    }
+
+    fn bucket_sickness(&self) -> Option<Severity> {
+        self.sickness
+    }
+}
+
+/// An ingester whose answers have these statistics.
+struct ReportingIngester(Result<QueryStats, ErrorCode>);
+
+#[async_trait]
+impl IngesterQueryApi for ReportingIngester {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+        let stats = self.0.clone().map_err(|code| StatusError::new(code, "refused"))?;
+        Ok(PartialAnswer { result: request.query.empty_result(), stats })
+    }
+
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+        IngesterQueryApi::query(self, request).await
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_the_bucket_a_query_is_answered_only_if_that_is_certainly_right() {
+    let minutes = |count: u64| Duration::from_secs(60 * count);
+    let deleted = |ago| Ok(QueryStats { time_since_delete: Some(minutes(ago)), ..QueryStats::default() });
+    let cases = [
+        (5, Ok(QueryStats::default()), None),
+        (5, deleted(6), None),
+        (5, deleted(4), Some("profiles may have been deleted")),
+        (5, Err(ErrorCode::FailedPrecondition), Some("profiles have moved into blocks")),
+        (5, Ok(QueryStats { ring_epoch: 1, ..QueryStats::default() }), Some("servers have joined or left")),
+        (11, Ok(QueryStats::default()), Some("servers have joined or left")),
+        (25 * 60, Ok(QueryStats::default()), Some("no recent list")),
+    ];
+    for sickness in [None, Some(Severity::Failing)] {
+        for (catalog_minutes, stats, expected) in cases.clone() {
+            let catalog = CatalogInOutage { cached: Arc::new(state(1)), age: minutes(catalog_minutes), sickness };
+            let api: Arc<dyn IngesterQueryApi> = Arc::new(ReportingIngester(stats));
+            let fan_out = FanOut {
+                seen_ring: Arc::default(),
+                catalog: Arc::new(catalog),
+                ingesters: Arc::new(StandaloneIngester(ClusterMemberClient { name: "one".to_owned(), api })),
+                gateways: FakeSource::steady("block"),
+                partial: false,
+                clock: flamelake_testkit::TokioClock::shared(),
+                failover_timeout: Duration::from_secs(60),
+                metrics: Metrics::register(&Registry::new()),
+            };
+            fan_out.seen_ring.record(0, &fan_out.clock);
+            fan_out.clock.sleep(minutes(10)).await;
+            let answer =
+                fan_out.query(&RequestState::default(), &everything(), &CorrectionsByTenant::new(), &allow("t")).await;
+            match (answer, expected) {
+                (Ok(_), None) => {}
+                (Err(error), Some(why)) if error.code == ErrorCode::Unavailable && error.message.contains(why) => {}
+                (answer, expected) => panic!("expected {expected:?}, got {answer:?}"),
             }
         }
     }

@@ -89,7 +89,11 @@ impl RunningRequest {
             biased;
             result = call => result,
             () = shared.clock.sleep(deadline.saturating_sub(shared.clock.monotonic())) => {
-                Err(StatusError::from_error_with_code(&QuerierError::Timeout { timeout: shared.config.timeout }))
+                let timeout = shared.config.timeout;
+                Err(StatusError::from_error_with_code(&match shared.fan_out.catalog.bucket_sickness() {
+                    Some(_) => QuerierError::BucketTimeout { timeout },
+                    None => QuerierError::Timeout { timeout },
+                }))
             }
         }
     }

@@ -103,8 +103,16 @@ impl Ownership {
     }
 
     /// Wraps the ingester so that it refuses every call once the ownership has ended.
-    pub(crate) fn guard(self: &Arc<Self>, ingester: Arc<dyn IngesterApi>) -> Arc<dyn IngesterApi> {
-        if self.can_be_replaced { Arc::new(OwnershipGuard { ownership: Arc::clone(self), ingester }) } else { ingester }
+    pub(crate) fn guard(
+        self: &Arc<Self>,
+        ingester: Arc<dyn IngesterApi>,
+        has_log_on_disk: bool,
+    ) -> Arc<dyn IngesterApi> {
+        if self.can_be_replaced {
+            Arc::new(OwnershipGuard { ownership: Arc::clone(self), ingester, has_log_on_disk })
+        } else {
+            ingester
+        }
     }
 }
 
@@ -124,6 +132,25 @@ impl RingRegistrar for Ownership {
 struct OwnershipGuard {
     ownership: Arc<Ownership>,
     ingester: Arc<dyn IngesterApi>,
+    /// Whether the write-ahead log is on this server's disk. No other server starts without that disk.
+    has_log_on_disk: bool,
+}
+
+impl OwnershipGuard {
+    /// Like [`Ownership::confirm`], but the log's disk is proof enough while the bucket is down.
+    async fn confirm_for_query(&self) -> Result<(), StatusError> {
+        let ownership = &self.ownership;
+        if self.has_log_on_disk && ownership.bucket.sickness_of_reads().is_some() {
+            return ownership.check();
+        }
+        let Err(error) = ownership.confirm().await else { return Ok(()) };
+        ownership.check()?;
+        if self.has_log_on_disk {
+            return Ok(());
+        }
+        let message = format!("{}. Without it, this server cannot rule out that another has taken over", error.message);
+        Err(StatusError { message, ..error })
+    }
 }
 
 #[async_trait]
@@ -137,7 +164,7 @@ impl IngesterAppendApi for OwnershipGuard {
 #[async_trait]
 impl IngesterQueryApi for OwnershipGuard {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
-        let (confirmed, answer) = tokio::join!(self.ownership.confirm(), self.ingester.query(request));
+        let (confirmed, answer) = tokio::join!(self.confirm_for_query(), self.ingester.query(request));
         confirmed.and(answer)
     }
 

@@ -74,7 +74,7 @@ fn s3(config: &S3Config, secrets: Secrets) -> String {
         options.push("PROVIDER credential_chain".to_owned());
     } else {
         let (id, secret) = match secrets {
-            Secrets::Included => (config.access_key_id.as_str(), config.secret_access_key.expose()),
+            Secrets::Included => (config.access_key_id.expose(), config.secret_access_key.expose()),
             Secrets::Redacted => ("storage.s3.access-key-id", "storage.s3.secret-access-key"),
         };
         options.push(format!("KEY_ID {}", quoted(id)));
@@ -117,7 +117,7 @@ mod tests {
         let mut storage = StorageConfig { backend: backend.into(), ..StorageConfig::default() };
         storage.s3.bucket_name = "profiles".to_owned();
         storage.s3.endpoint = "http://minio:9000/".to_owned();
-        storage.s3.access_key_id = "id".to_owned();
+        storage.s3.access_key_id = flamelake_config::Secret::new("id");
         storage.s3.secret_access_key = Secret::new("it's secret");
         storage.s3.force_path_style = true;
         storage.prefix = "/a/b/".to_owned();
@@ -142,7 +142,7 @@ mod tests {
         let shown = head(&storage("s3"), "t", Secrets::Redacted);
         assert!(!shown.contains("it''s") && shown.contains("storage.s3.secret-access-key"), "{shown}");
         let mut chain = storage("s3");
-        chain.s3.access_key_id.clear();
+        chain.s3.access_key_id = flamelake_config::Secret::default();
         assert!(head(&chain, "t", Secrets::Included).contains("PROVIDER credential_chain"));
     }
 

@@ -87,6 +87,6 @@ impl TenantOwnership for OwnedTenants {
     }
 
     fn is_ready(&self) -> bool {
-        self.members.as_ref().is_none_or(|ring| ring.can_be_assigned_work())
+        self.members.as_ref().is_none_or(|ring| ring.can_be_assigned_work(ClusterRole::Compactor))
     }
 }

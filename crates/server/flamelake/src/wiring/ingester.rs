@@ -31,9 +31,9 @@ pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Opt
     let (ingester, ownership) = start(deps, store).await?;
     let ingester = Arc::new(ingester);
     let api: Arc<dyn IngesterApi> = Arc::clone(&ingester) as _;
-    let api = deps
-        .cluster
-        .gate_pushes_on_membership(ownership.as_ref().map_or(Arc::clone(&api), |ownership| ownership.guard(api)));
+    let api = deps.cluster.gate_pushes_on_membership(
+        ownership.as_ref().map_or(Arc::clone(&api), |ownership| ownership.guard(api, ingester.is_log_on_local_disk())),
+    );
     let service = ingester_grpc_service(Arc::clone(&api), deps.message_bytes_max());
     let contribution =
         Contribution { members: RouterBuilder::new().with_grpc_service(service), ..Contribution::default() };

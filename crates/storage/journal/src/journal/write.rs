@@ -29,7 +29,9 @@ pub(super) async fn run(
     let open = shared.open.lock().clone();
     let mut writer = Writer { shared, to_apply, state: State::Open { open, last: 1 } };
     while let Some(Group { packed, waiting, turn }) = groups.recv().await {
+        *writer.shared.write_began.lock() = Some(writer.shared.store.clock().monotonic());
         let written = writer.write(packed, &waiting).await;
+        *writer.shared.write_began.lock() = None;
         // Release the permit to write now, so that the next segment is written while this one is loaded into the ingester's memory.
         drop(turn);
         match written {

@@ -11,7 +11,6 @@ use object_store::ObjectStoreExt as _;
 
 use super::{Bucket, REQUESTS_IN_FLIGHT_MAX};
 use crate::error::StorageError;
-use crate::retry::with_timeout;
 
 impl Bucket {
     /// Finds out whether the store keeps empty folders, by checking whether the folder `name` is still listed in `parent`. The caller must
@@ -42,8 +41,7 @@ impl Bucket {
     /// failure is neither retried nor counted as an error.
     async fn remove_folder<'a>(&self, folder: &'a str) -> Option<&'a str> {
         let path = self.path("delete", folder).ok()?;
-        let timeout = self.inner.retry.attempt_timeout;
-        with_timeout(&self.inner.clock, timeout, "delete", folder, self.inner.store.delete(&path)).await.ok()?;
+        self.run_attempt("delete", folder, 0, self.inner.store.delete(&path)).await.ok()?;
         Some(folder)
     }
 }

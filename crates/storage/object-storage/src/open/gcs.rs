@@ -34,6 +34,12 @@ pub(super) fn open(
     builder.with_retry(retry).build().map_err(|error| unusable(format_error_chain(&error)))
 }
 
+/// Returns the credentials that a client with these settings would use.
+pub(super) fn read_configured_credentials(config: &GcsConfig) -> Option<Vec<u8>> {
+    let environment = environment();
+    read_credentials(&builder(config, Duration::ZERO, &environment).ok()?, &environment)
+}
+
 /// Returns the credentials that the client would use.
 fn read_credentials(builder: &GoogleCloudStorageBuilder, environment: &[(String, String)]) -> Option<Vec<u8>> {
     use GoogleConfigKey::{ApplicationCredentials, ServiceAccount, ServiceAccountKey};

@@ -146,8 +146,9 @@ fn builder(
         builder = builder.with_region(&config.region);
     }
     if !config.access_key_id.is_empty() {
-        builder =
-            builder.with_access_key_id(&config.access_key_id).with_secret_access_key(config.secret_access_key.expose());
+        builder = builder
+            .with_access_key_id(config.access_key_id.expose())
+            .with_secret_access_key(config.secret_access_key.expose());
     }
     check_headers(&builder)?;
     match url {
@@ -305,7 +306,7 @@ mod tests {
         let ours = S3Config {
             endpoint: "https://minio:9000".to_owned(),
             region: "home".to_owned(),
-            access_key_id: "ours".to_owned(),
+            access_key_id: flamelake_config::Secret::new("ours"),
             secret_access_key: flamelake_config::Secret::new("secret"),
             ..S3Config::default()
         };

@@ -248,7 +248,7 @@ fn bucket(endpoint: &str, prefix: &str) -> Bucket {
     let s3 = S3Config {
         endpoint: endpoint.to_owned(),
         bucket_name: TEST_S3_BUCKET_NAME.to_owned(),
-        access_key_id: TEST_S3_ACCESS_KEY.to_owned(),
+        access_key_id: flamelake_config::Secret::new(TEST_S3_ACCESS_KEY),
         secret_access_key: Secret::new(TEST_S3_SECRET_KEY),
         insecure: true,
         force_path_style: true,

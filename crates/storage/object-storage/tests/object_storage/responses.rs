@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use flamelake_config::Secret;
+use flamelake_config::{ConfigSection as _, ConfiguredValues, EnvVariableSource, Secret};
 use flamelake_object_storage::{Bucket, BucketDependencies, S3Config, StorageConfig, StorageError};
 use flamelake_runtime::format_error_chain;
 use flamelake_testkit::FakeClock;
@@ -44,7 +44,7 @@ async fn responding(respond: impl Fn(&str) -> Response + Send + 'static) -> Buck
     let s3 = S3Config {
         endpoint: serve(move |head, _| respond(head.split(' ').next().unwrap())).await,
         bucket_name: "b".to_owned(),
-        access_key_id: "id".to_owned(),
+        access_key_id: Secret::new("id"),
         secret_access_key: Secret::new("secret"),
         ..S3Config::default()
     };
@@ -52,6 +52,70 @@ async fn responding(respond: impl Fn(&str) -> Response + Send + 'static) -> Buck
     let config =
         StorageConfig { backend: "s3".into(), attempts_max: 1, request_timeout, s3, ..StorageConfig::default() };
     Bucket::open(&config, BucketDependencies::default()).unwrap()
+}
+
+/// Opens a bucket on the mock server at `endpoint`. `credentials` are keys of `storage.s3` in YAML.
+fn open_s3(endpoint: &str, credentials: &str) -> Bucket {
+    let yaml = format!(
+        "storage: {{backend: s3, attempts-max: 1, s3: {{endpoint: '{endpoint}', bucket-name: b, {credentials}}}}}"
+    );
+    let mut values = ConfiguredValues::new(StorageConfig::keys());
+    values.add_yaml(&yaml, "the test", &EnvVariableSource::Process).unwrap();
+    Bucket::open(&StorageConfig::load(&mut values).unwrap(), BucketDependencies::default()).unwrap()
+}
+
+#[tokio::test]
+async fn a_renewed_key_is_used_and_a_wrong_one_changes_nothing() {
+    let endpoint = serve(|head, _| {
+        (
+            match (head.contains("Credential=new/"), head.starts_with("GET")) {
+                (false, _) => "403 Forbidden",
+                (true, true) => "404 Not Found",
+                (true, false) => "200 OK",
+            },
+            "",
+        )
+    })
+    .await;
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("id");
+    std::fs::write(&file, "old\n").unwrap();
+    let bucket = open_s3(&endpoint, &format!("access-key-id-file: '{}', secret-access-key: s", file.display()));
+    assert!(!bucket.reload_credentials().await.unwrap());
+    bucket.put("a", Bytes::new()).await.unwrap_err();
+
+    std::fs::write(&file, "new\n").unwrap();
+    assert!(bucket.reload_credentials().await.unwrap());
+    bucket.put("a", Bytes::new()).await.unwrap();
+
+    std::fs::write(&file, "unknown").unwrap();
+    assert!(bucket.reload_credentials().await.unwrap_err().to_string().contains("the new credentials do not work"));
+    std::fs::write(&file, "").unwrap();
+    assert!(bucket.reload_credentials().await.unwrap_err().to_string().contains("storage.s3.access-key-id-file"));
+    bucket.put("a", Bytes::new()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_store_that_cannot_list_from_a_key_is_listed_in_full() {
+    let listing = "<ListBucketResult>\
+        <Contents><Key>a/2</Key><Size>0</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>\
+        <Contents><Key>a/1</Key><Size>0</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>\
+        </ListBucketResult>";
+    let refusals = Arc::new(AtomicUsize::new(0));
+    let counted = Arc::clone(&refusals);
+    let endpoint = serve(move |head, _| {
+        if !head.contains("start-after") {
+            return ("200 OK", listing);
+        }
+        counted.fetch_add(1, Ordering::Relaxed);
+        ("400 Bad Request", "<Error><Code>InvalidRequest</Code></Error>")
+    });
+    let bucket = open_s3(&endpoint.await, "access-key-id: id, secret-access-key: s");
+    for _ in 0..2 {
+        let later = bucket.list_after("a/", Some("a/1")).await.unwrap();
+        assert_eq!(later.iter().map(|entry| entry.key.as_str()).collect::<Vec<_>>(), ["a/2"]);
+    }
+    assert_eq!(refusals.load(Ordering::Relaxed), 1);
 }
 
 #[tokio::test]

@@ -10,7 +10,7 @@ fn bucket(server: &S3Server, prefix: &str) -> Bucket {
     let s3 = S3Config {
         endpoint: server.endpoint(),
         bucket_name: TEST_S3_BUCKET_NAME.to_owned(),
-        access_key_id: TEST_S3_ACCESS_KEY.to_owned(),
+        access_key_id: flamelake_config::Secret::new(TEST_S3_ACCESS_KEY),
         secret_access_key: Secret::new(TEST_S3_SECRET_KEY),
         insecure: true,
         force_path_style: true,

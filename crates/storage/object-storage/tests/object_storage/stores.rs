@@ -131,7 +131,7 @@ async fn an_unknown_ca_and_a_store_that_is_down_are_named() {
     let s3 = S3Config {
         endpoint: server.endpoint(),
         bucket_name: TEST_S3_BUCKET_NAME.to_owned(),
-        access_key_id: TEST_S3_ACCESS_KEY.to_owned(),
+        access_key_id: flamelake_config::Secret::new(TEST_S3_ACCESS_KEY),
         secret_access_key: Secret::new(TEST_S3_SECRET_KEY),
         ..S3Config::default()
     };

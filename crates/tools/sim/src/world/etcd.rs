@@ -17,6 +17,7 @@ use flamelake_runtime::clock::SharedClock;
 use futures::StreamExt;
 use rand::RngExt;
 
+use crate::sickness::LinkFault;
 use crate::step::EtcdFault;
 use crate::world::{ETCD, Event, ProcessId, World};
 
@@ -127,7 +128,11 @@ impl SimEtcd {
         work: impl FnOnce(&Arc<World>) -> Result<T, MemberStoreError> + Send + 'static,
     ) -> Result<T, MemberStoreError> {
         let world = &self.world;
-        let there = world.latency(1, 20);
+        if world.link_fault(&self.name, ETCD) == Some(LinkFault::Fails) {
+            self.clock.sleep(world.latency(1, 20)).await;
+            return Err(unavailable(action, "connection refused"));
+        }
+        let there = world.latency(1, 20) + world.link_delay(&self.name, ETCD);
         let back = world.latency(1, 20);
         let name = self.name.clone();
         let lost = world.draw(|rng| rng.random_range(0..1000) < 3);
@@ -166,7 +171,7 @@ impl MemberStore for SimEtcd {
         let stream = futures::stream::unfold(Some((link, changes)), |state| async move {
             let (link, mut changes) = state?;
             let batch: Result<MemberStoreChangeBatch, MemberStoreError> = changes.next().await?;
-            link.clock.sleep(link.world.latency(1, 30)).await;
+            link.clock.sleep(link.world.latency(1, 30) + link.world.link_delay(&link.name, ETCD)).await;
             if !link.wait_until_reachable().await {
                 return Some((Err(unavailable("watch", "the stream was reset")), None));
             }

@@ -16,6 +16,7 @@ use object_store::{
 use rand::RngExt;
 
 use crate::report::CatalogCommitCounts;
+use crate::sickness::LinkFault;
 use crate::world::{Event, ProcessId, STORE, World};
 
 /// How long a request is delayed, in milliseconds, if a fault makes it arrive late or a second time. The delay exceeds the client's
@@ -155,13 +156,17 @@ impl SimStore {
         let fault = self.pick_fault(is_create, is_write);
         let world = Arc::clone(&self.world);
         let key = key.to_owned();
-        let mut there = world.latency(2, 60) + self.extra_latency;
+        let mut there = world.latency(2, 60) + self.extra_latency + world.link_delay(&self.name, STORE);
         let mut back = Some(world.latency(1, 30));
         if fault == RequestFault::Late {
             there = Duration::from_millis(world.draw(|rng| rng.random_range(LATE_MS)));
         } else if fault == RequestFault::Cut {
             // Either the connection is refused, or the packets are dropped and no response ever arrives.
-            back = world.draw(|rng| rng.random_bool(0.5)).then(|| Duration::from_millis(300));
+            let is_refused = match world.link_fault(&self.name, STORE) {
+                Some(fault) => fault == LinkFault::Fails,
+                None => world.draw(|rng| rng.random_bool(0.5)),
+            };
+            back = is_refused.then(|| Duration::from_millis(300));
         }
         let name = self.name.clone();
         let work = Arc::new(work);

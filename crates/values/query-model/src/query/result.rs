@@ -172,6 +172,8 @@ pub struct QueryStats {
     pub head_start: Option<TimestampNs>,
     /// The ids of the offered blocks for which ingesters have answered from their memory. No other member may read them for this query.
     pub answered_blocks: Vec<String>,
+    /// How long ago a delete of the tenant last called one of the responding ingesters. An older catalog may list deleted profiles.
+    pub time_since_delete: Option<std::time::Duration>,
 }
 
 impl QueryStats {
@@ -184,6 +186,7 @@ impl QueryStats {
         self.excluded.dedup();
         self.ring_epoch = self.ring_epoch.max(other.ring_epoch);
         self.head_start = None;
+        self.time_since_delete = self.time_since_delete.into_iter().chain(other.time_since_delete).min();
         self.answered_blocks.extend(other.answered_blocks);
     }
 }

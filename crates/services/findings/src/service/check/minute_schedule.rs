@@ -111,7 +111,13 @@ impl FindingsService {
         self.poll_peers().await;
         let tenants = match self.schedule_tenants(&unflushed).await {
             Ok(tenants) => tenants,
-            Err(error) => return info!(%error, "cannot list the tenants to check for incidents; will retry"),
+            Err(error) => {
+                // These tenants are waiting for a check, which the lag must show.
+                for tenant in &unflushed {
+                    self.progress.of(tenant).share.due_ms.get_or_insert(until_ms);
+                }
+                return info!(%error, "cannot list the tenants to check for incidents; will retry");
+            }
         };
         let mut checks = Vec::new();
         for (TenantLife { tenant, .. }, own) in &tenants {
