@@ -34,6 +34,7 @@ use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod, Que
 pub use self::function_tests::PROFILES_MIN;
 use self::function_tests::{FunctionTest, FunctionTests, Noise, explain_too_few, measure_total};
 pub use self::observations::{ComparisonParameters, ComparisonSideCosts, ProcessCost};
+pub(crate) use self::outcome::describe_ceiling;
 pub use self::outcome::{ExcessiveCostGrowth, RegressionCheckOutcome};
 pub use self::result::{
     Comparison, ComparisonSideSummary, CostGrowthUpperBound, DismissedRegression, EstimatedTrafficChange,
@@ -59,6 +60,7 @@ pub use crate::judge::own_code::ApplicationFunctions;
 pub use crate::judge::runtime_work::LanguageRuntimeActivity;
 use crate::judge::significance::TestResult;
 pub use crate::judge::stable_paths::StablePaths;
+use crate::verdict::ReleaseVerdict;
 
 /// A large change of a function's cost is listed as uncertain even if it is not statistically significant. To count as large, it must reach
 /// two fractions: `UNCERTAIN_OF_TOTAL` of the baseline's total cost, and `UNCERTAIN_OF_FUNCTION` of the function's cost in the baseline.
@@ -154,7 +156,8 @@ pub fn compare_profile_sets(
     let is_release = can_judge && is_release(&found, parameters);
     let review = Review { work: &work, tests: &tests, contrast: traced, is_cost, is_release, change_min, whole };
     review.conclude(&mut found);
-    found.uncertain.retain(|row| found.release.as_ref().is_none_or(|release| release.function != row.function));
+    let failure = found.release.as_ref().filter(|release| release.verdict == ReleaseVerdict::Fail);
+    found.uncertain.retain(|row| failure.is_none_or(|failure| failure.function != row.function));
     found.doubt = contrast.and_then(Contrast::find_doubt).map(|(function, growth)| SlowdownOrMoreTraffic {
         function: function.to_owned(),
         growth: growth.actual_minus_expected() / work.kinds[0].growth / sample_counts.totals[0],

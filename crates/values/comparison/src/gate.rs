@@ -88,7 +88,7 @@ pub struct BenchmarkCheckReport {
 pub struct BenchmarkReport {
     /// The name of the benchmark. It can be empty if there is only one benchmark.
     pub name: String,
-    /// `slower`, `not slower` or `cannot tell`.
+    /// `slower`, `not slower` or `cannot tell`. A faster benchmark is `not slower` too.
     pub outcome: &'static str,
     /// If the benchmark is slower, the function that explains the growth. It can be empty.
     pub function: String,
@@ -135,7 +135,10 @@ pub fn compare_benchmark_runs(
     comparison_setup.other_comparisons = common.len().saturating_sub(1);
     for mut benchmark in common {
         comparison_setup.has_paired_runs = benchmark.sort_into_pairs();
-        let comparison = compare_runs(&benchmark, settings, &comparison_setup);
+        let mut comparison = compare_runs(&benchmark, settings, &comparison_setup);
+        if comparison.find_saving(settings.bound).is_some() {
+            comparison.improved_function = find_improved_function(&mut benchmark, settings, &comparison_setup);
+        }
         let outcome = comparison.check_for_regression(settings.bound);
         let function = match outcome {
             RegressionCheckOutcome::Slower(failure) => {
@@ -238,6 +241,19 @@ fn compare_runs(
         lacks_work: lacks_work(benchmark, comparison_setup),
         ..compare_profile_sets(sides.each_ref(), &table, comparison_setup, &options)
     }
+}
+
+/// Returns the function that would be blamed if the change were undone. So savings and regressions are named by the same rule.
+fn find_improved_function(
+    benchmark: &mut Benchmark,
+    settings: &BenchmarkRegressionSettings,
+    comparison_setup: &ComparisonParameters,
+) -> Option<String> {
+    benchmark.runs.reverse();
+    let undone = compare_runs(benchmark, settings, comparison_setup);
+    benchmark.runs.reverse();
+    let proven = undone.regressions.into_iter().next().map(|regression| regression.function);
+    proven.or(undone.suspicion.map(|suspicion| suspicion.function))
 }
 
 /// Whether the new build took so little time that its benchmark has probably failed or skipped its work. Allocations, waits and garbage

@@ -17,6 +17,7 @@
 
 pub mod subject;
 pub mod names;
+mod numbered;
 pub mod anonymous;
 pub mod runtime_work;
 pub(crate) mod stable_paths;
@@ -25,6 +26,7 @@ pub mod own_code;
 pub(crate) mod replaced;
 pub mod growth;
 pub mod noise;
+pub(crate) mod scatter;
 pub(crate) mod significance;
 pub mod kinds;
 pub mod controls;

@@ -16,7 +16,7 @@ pub enum ReleaseVerdict {
     Pass,
     /// The release has a regression.
     Fail,
-    /// The release cannot be compared with the version before it.
+    /// The release cannot be compared with the version before it, or a regression is neither proven nor ruled out.
     NotJudged,
 }
 

@@ -7,6 +7,7 @@ use super::outcome::count_profiles_factor;
 use super::table::{ComparisonRowScope, ComparisonTable, OWN, TESTED_MAX};
 use super::work::{Estimate, Work, WorkSource};
 use crate::judge::noise::{Variance, WeightedLevels, quantile};
+use crate::judge::scatter::{Residual, Scatter};
 use crate::judge::significance::{TestResult, adjust_by_holm};
 
 /// Minimum number of profiles for a test. Both sides need this many, and the function must occur in this many on at least one side.
@@ -28,9 +29,6 @@ const BY_COST: f64 = 0.85;
 const COST_CAP: f64 = 0.05;
 /// The fraction of the significance level that is spent on growth, because a missed regression costs more than a missed improvement.
 const FOR_GROWTH: f64 = 0.7;
-/// For a function with this share of the total cost, the assumed scatter is doubled. Small functions depend on rare
-/// requests, and so vary more than large ones.
-const SMALL_SHARE: f64 = 0.003;
 /// The largest relative spread between pods that counts as noise if the pods share one load. Uneven parts of the load
 /// cancel out in the sum of the pods.
 const SHARED_SPREAD_MAX: f64 = 0.1;
@@ -86,7 +84,7 @@ pub(super) struct Noise<'a> {
     is_state: bool,
     /// The sum of [`ComparisonSideCosts::process_weight`] over both sides.
     pub(super) process_weight: f64,
-    scatter: Variance,
+    scatter: Scatter,
     /// The relative variance that sampling causes, multiplied by the cost of the function. The variation between time
     /// slices would underestimate this noise for a function that most profiles lack.
     sampling: f64,
@@ -107,7 +105,7 @@ impl<'a> Noise<'a> {
         is_sampled: bool,
     ) -> Self {
         let process_weight = weigh_processes(sides);
-        let scatter = Variance::default();
+        let scatter = Scatter::default();
         let are_runs = sides.iter().all(|side| side.has_runs());
         let are_repeated = sides.iter().all(|side| side.processes.len() >= RUNS_MIN);
         let has_sampled_runs = is_sampled && are_runs && are_repeated && of_total.is_some();
@@ -129,10 +127,10 @@ impl<'a> Noise<'a> {
             // A few slices can agree by chance. Assume at least the theoretical sampling noise, or it would be mistaken
             // for scatter between functions.
             let of_sampling = work.table.totals.iter().map(|total| 1.0 / (size * total)).sum::<f64>();
-            residuals.push((estimate.change() / size, time.value.max(of_sampling)));
+            residuals.push(Residual { change: estimate.change() / size, known: time.value.max(of_sampling), size });
             samplings.push(time.value * size);
         }
-        noise.scatter = Variance::from_scatter(&residuals);
+        noise.scatter = Scatter::fit(&residuals);
         noise.sampling = quantile(samplings, 0.5);
         noise
     }
@@ -200,7 +198,7 @@ impl<'a> Noise<'a> {
         let floored = Variance { value: time.value.max(self.sampling / size), ..time };
         let Some(of_total) = self.of_total.filter(|_| self.work.source == WorkSource::SameLoad) else {
             // The variance between whole runs already includes every source of noise.
-            let known = if self.are_runs { floored } else { time.plus(self.scatter.times(1.0 + SMALL_SHARE / size)) };
+            let known = if self.are_runs { floored } else { time.plus(self.scatter.at_size(size)) };
             return known.plus(processes.excess_over(known.value)).plus(drift.excess_over(known.value));
         };
         floored.plus(of_total).plus(processes.at_most(limit_spread(self.sides) * self.process_weight))

@@ -1,7 +1,7 @@
 //! Decides whether a comparison passes a CI check that limits how much the cost may grow. The outcome is "slower", "not slower by more than
 //! the limit" or "cannot tell". Other code calls the check the *gate*, and its limit the *bound*.
 
-use flamelake_readings::percent::{format_percent, format_percent_change};
+use flamelake_readings::percent::{NEGLIGIBLE_FRACTION, format_percent, format_percent_change};
 
 use super::result::{Comparison, CostGrowthUpperBound, SlowdownOrMoreTraffic};
 use crate::judge::growth::describe_doubt;
@@ -90,6 +90,14 @@ pub(super) fn count_profiles_factor(error: f64, lasting: f64, wanted: f64) -> Op
     (wanted > lasting).then_some(factor.max(2.0))
 }
 
+/// Describes the largest growth that a passed check leaves possible, without a full stop.
+pub(crate) fn describe_ceiling(high: f64) -> String {
+    match high < NEGLIGIBLE_FRACTION {
+        true => "Not slower".to_owned(),
+        false => format!("Not slower by more than {}", format_percent(high)),
+    }
+}
+
 impl Comparison {
     /// Returns the first regression that adds more than `max_growth_fraction` of the baseline's total cost, if any. It checks the functions
     /// first. If the baseline and the candidate had the same load, it then checks the growth of the total cost too.
@@ -101,6 +109,21 @@ impl Comparison {
         let total = self.total_change.filter(|_| self.total_changed || self.same_load && self.tested == 0);
         let total = total.map(|growth| ExcessiveCostGrowth { function: None, growth });
         functions.chain(total).find(|failure| failure.growth > max_growth_fraction + ROUNDING)
+    }
+
+    /// Returns the fraction of the baseline's cost that the candidate saves, if that is statistically significant and it passes the check.
+    pub(crate) fn find_saving(&self, max_growth_fraction: f64) -> Option<f64> {
+        let has_passed = matches!(self.check_for_regression(max_growth_fraction), RegressionCheckOutcome::NotSlower(_));
+        let is_proven = self.total_changed || !self.same_load;
+        Some(-self.confirmed()).filter(|saving| has_passed && is_proven && *saving >= NEGLIGIBLE_FRACTION)
+    }
+
+    /// Returns the function that best explains a saving.
+    pub(crate) fn name_improved_function(&self) -> Option<&str> {
+        self.improved_function.as_deref().or_else(|| {
+            let (named, _) = self.choose_named(self.confirmed());
+            named.into_iter().find(|(_, cost)| cost.change < 0.0).map(|(function, _)| function)
+        })
     }
 
     /// Decides whether the candidate is slower than a CI check allows. `max_growth_fraction` is the allowed growth, as a fraction of the
@@ -151,7 +174,11 @@ impl Comparison {
                 );
                 format!("Slower: {what} {}, which is more than {most}.{caveat}", format_percent(growth))
             }
-            RegressionCheckOutcome::NotSlower(high) => format!("Not slower by more than {}.", format_percent(high)),
+            RegressionCheckOutcome::NotSlower(_) if let Some(saving) = self.find_saving(max_growth_fraction) => {
+                let place = self.name_improved_function().map(|name| format!(", above all in {}", quote_function_name(name)));
+                format!("Faster: the cost fell by {}{}.", format_percent(saving), place.unwrap_or_default())
+            }
+            RegressionCheckOutcome::NotSlower(high) => format!("{}.", describe_ceiling(high)),
             RegressionCheckOutcome::TooNoisy { high, profiles_factor } => {
                 let profiles = self.baseline.profiles.min(self.candidate.profiles) as f64;
                 let remedy = match profiles_factor.map(|factor| (profiles * factor).ceil()) {

@@ -296,7 +296,8 @@ pub struct Comparison {
     pub ceiling: Option<CostGrowthUpperBound>,
     /// The pass or fail verdict on the candidate, if there is one. A regression gives `fail`. Outside a check of a release, that verdict is
     /// omitted if the first grown function in `changed` already describes the regression completely. `pass` requires two versions of a
-    /// service, and enough older profiles to know how the service normally varies.
+    /// service, and enough older profiles to know how the service normally varies. If a regression is then neither proven nor ruled out,
+    /// the verdict is `not_judged`, and names the function in doubt.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub release: Option<RegressionVerdict>,
     /// Caveats that help to interpret the result.
@@ -304,4 +305,7 @@ pub struct Comparison {
     /// Whether the candidate is a build whose benchmark took so little time that it has probably not done its work.
     #[serde(skip)]
     pub lacks_work: bool,
+    /// If the candidate is a faster build, the function that a comparison in the other direction would blame.
+    #[serde(skip)]
+    pub improved_function: Option<String>,
 }

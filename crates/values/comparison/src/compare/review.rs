@@ -23,7 +23,7 @@ use super::work::{Estimate, Work, WorkSource};
 use crate::judge::call_paths::{Function, intersect, join_ranges};
 use crate::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, DOMINANT_SHARE, SHOWN_FRACTION_MIN};
 use crate::judge::explanation::CostGrowthExplanation;
-use crate::judge::growth::{AverageProcessUsage, CostGrowth, INDIRECT_GROWTH};
+use crate::judge::growth::{AverageProcessUsage, CostGrowth, INDIRECT_GROWTH, UNSEEN_MIN, tolerated_growth};
 use crate::judge::handlers::grew_evenly;
 use crate::judge::kinds::CostHistory;
 use crate::judge::lead::{LeadFunction, SuspectFunction};
@@ -104,7 +104,6 @@ impl<'a> Review<'a, '_> {
         let mut regressions = self.list_regressions(regression.as_ref(), blamed);
         found.suspicion = self.find_suspicion(lead.as_ref(), found);
 
-        let pass = RegressionVerdict { verdict: ReleaseVerdict::Pass, ..RegressionVerdict::default() };
         if let Some(stated_by_row) =
             regression.take_if(|regression| !self.is_release && is_first_row(regression, found))
         {
@@ -115,8 +114,39 @@ impl<'a> Review<'a, '_> {
         // If the change in traffic is unknown, a higher cost could mean either slower code or more requests. The release then gets no
         // verdict, not even a pass.
         let can_pass = self.is_release && self.work.source != WorkSource::Unknown;
-        found.release =
-            regression.or(can_pass.then_some(pass)).map(|release| RegressionVerdict { explained, ..release });
+        let verdict = regression.or_else(|| can_pass.then(|| self.try_to_pass(found)));
+        found.release = verdict.map(|release| RegressionVerdict { explained, ..release });
+    }
+
+    /// Returns the verdict on a release without a proven regression. It passes only if a regression is ruled out.
+    fn try_to_pass(&self, found: &Comparison) -> RegressionVerdict {
+        let named = found.suspicion.as_ref().map(|suspicion| suspicion.function.clone());
+        let named = named.or_else(|| {
+            let large = found.regressions.iter().find(|regression| regression.growth >= UNSEEN_MIN);
+            large.map(|regression| regression.function.clone())
+        });
+        let replacement = || self.contrast?.0.find_costly_replacement().map(str::to_owned);
+        match named.or_else(replacement).or_else(|| self.find_unbounded_growth(found)) {
+            Some(function) => {
+                RegressionVerdict { verdict: ReleaseVerdict::NotJudged, function, ..RegressionVerdict::default() }
+            }
+            None => RegressionVerdict { verdict: ReleaseVerdict::Pass, ..RegressionVerdict::default() },
+        }
+    }
+
+    /// Returns a function whose confidence interval allows more growth than a pass tolerates. Of several, it is the one that grew most.
+    fn find_unbounded_growth(&self, found: &Comparison) -> Option<String> {
+        let tests = &self.tests[TOTAL];
+        let is_open =
+            |test: &&FunctionTest| !test.result.is_below(tolerated_growth(test.estimate.before), found.confidence);
+        let untested = tests.untested.iter().map(|(estimate, _)| *estimate);
+        let untested = untested.filter(|estimate| estimate.change() > tolerated_growth(estimate.before));
+        let mut unbounded: Vec<_> =
+            tests.tested.iter().filter(is_open).map(|test| test.estimate).chain(untested).collect();
+        unbounded.sort_by(|left, right| right.change().total_cmp(&left.change()));
+        let is_excused =
+            |estimate: &Estimate| estimate.change() > 0.0 && self.object(*estimate, found.same_load).is_some();
+        unbounded.into_iter().find(|estimate| !is_excused(estimate)).map(|estimate| self.work.name(estimate))
     }
 
     /// Returns the functions whose growth counts as a regression: one list for self costs, and one for costs including callees. The other

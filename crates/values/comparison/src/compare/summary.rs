@@ -204,6 +204,12 @@ impl Comparison {
         if self.is_traffic_change_unknown() {
             return None;
         }
+        if let Some(RegressionVerdict { verdict: ReleaseVerdict::NotJudged, function, .. }) = &self.release {
+            return Some(format!(
+                "The release does not pass, because a regression of {} is not ruled out.",
+                quote(function)
+            ));
+        }
         let (named, _) = self.choose_named(self.confirmed());
         match self.excused.iter().find(|excused| named.iter().any(|(name, _)| *name == excused.function)) {
             Some(it) => {

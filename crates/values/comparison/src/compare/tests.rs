@@ -6,6 +6,7 @@ mod fleet;
 mod kept_paths;
 mod recorded;
 mod releases;
+mod passes;
 mod verdicts;
 
 use rand::rngs::StdRng;

@@ -340,3 +340,27 @@ fn a_build_that_does_next_to_nothing_is_not_passed() {
     let allocations = BenchmarkRegressionSettings { unit: "bytes".to_owned(), profile_type, ..setup() };
     assert_eq!(judge(&[("main.main;main.price", 20)], &allocations).benchmarks[0].outcome, "not slower");
 }
+
+#[test]
+fn a_saving_is_called_faster_and_names_the_function() {
+    let build = |path: &str, parsing: i64| {
+        let stacks = [
+            ("main.main;main.price", 200),
+            ("main.main;main.tax", 100),
+            ("main.main;main.load;regexp.Compile", parsing),
+        ];
+        write_runs(path, &stacks)
+    };
+    let alone = compare_benchmark_runs(build("#.pb", 200), build("#.pb", 50), &setup());
+    let text = alone.to_markdown();
+    assert!(
+        text.starts_with("### Flamelake: faster\n\nFaster: the cost fell by 30 %, above all in `main.load`.\n"),
+        "{text}"
+    );
+    assert_eq!(alone.benchmarks[0].outcome, "not slower");
+
+    let both = |parsing: i64| [build("cart/#.pb", parsing), build("pay/#.pb", 200)].concat();
+    let text = compare_benchmark_runs(both(200), both(50), &setup()).to_markdown();
+    assert!(text.contains("in any of 2 benchmarks. 1 got faster. `cart`: Faster: the cost fell by 30 %"), "{text}");
+    assert!(text.contains("| faster | `main.load` |") && text.contains("| not slower |  |"), "{text}");
+}

@@ -3,10 +3,10 @@
 use std::fmt::Write as _;
 
 use flamelake_readings::amount::format_count_with_noun;
-use flamelake_readings::percent::{format_percent, format_percent_change};
+use flamelake_readings::percent::format_percent_change;
 
 use super::{BenchmarkCheckReport, BenchmarkReport};
-use crate::compare::{Comparison, RegressionCheckOutcome};
+use crate::compare::{Comparison, RegressionCheckOutcome, describe_ceiling};
 use crate::markup::{format_code, format_text, format_words};
 
 /// A comment on a pull request has a limited length. `ROWS_MAX` limits its rows of benchmarks, and `NAMES_MAX` the
@@ -37,16 +37,26 @@ impl BenchmarkCheckReport {
             RegressionCheckOutcome::NotSlower(_) => {
                 let highs = self.benchmarks.iter().filter_map(|it| it.comparison.ceiling).map(|ceiling| ceiling.high);
                 let unjudged = self.describe_unjudged().map(|text| format!(" But {text}.")).unwrap_or_default();
-                format!(
-                    "Not slower by more than {} in any of {all}.{unjudged}",
-                    format_percent(highs.fold(0.0, f64::max))
-                )
+                let faster = self.describe_faster(&quote_name).unwrap_or_default();
+                format!("{} in any of {all}.{unjudged}{faster}", describe_ceiling(highs.fold(0.0, f64::max)))
             }
             _ => format!(
                 "{} of {all} could not be decided, and none is clearly slower. {name}: {outcome}",
                 count("cannot tell")
             ),
         }
+    }
+
+    /// Lists the benchmarks that are faster, each with its saving.
+    fn list_faster(&self) -> impl Iterator<Item = (&BenchmarkReport, f64)> {
+        self.benchmarks.iter().filter_map(|benchmark| Some((benchmark, benchmark.comparison.find_saving(self.bound)?)))
+    }
+
+    /// Returns sentences on the faster benchmarks, each after a space.
+    fn describe_faster(&self, quote_name: impl Fn(&str) -> String) -> Option<String> {
+        let (best, _) = self.list_faster().max_by(|left, right| left.1.total_cmp(&right.1))?;
+        let outcome = best.comparison.check_and_describe_regression(self.bound, &quote_name);
+        Some(format!(" {} got faster. {}: {outcome}", self.list_faster().count(), quote_name(&best.name)))
     }
 
     fn describe_unjudged(&self) -> Option<String> {
@@ -81,7 +91,11 @@ impl BenchmarkCheckReport {
     /// Returns a comment for a pull request in GitHub's Markdown.
     pub fn to_markdown(&self) -> String {
         let mut title = self.benchmarks.first().map_or("cannot tell", |worst| worst.outcome).to_owned();
-        if let Some(unjudged) = self.describe_unjudged().filter(|_| title == "not slower") {
+        let has_passed = title == "not slower";
+        if has_passed && self.list_faster().next().is_some() {
+            "faster".clone_into(&mut title);
+        }
+        if let Some(unjudged) = self.describe_unjudged().filter(|_| has_passed) {
             let _ = write!(title, ", but {unjudged}");
         }
         let comparisons = self.benchmarks.iter().map(|benchmark| &benchmark.comparison);
@@ -120,7 +134,9 @@ impl BenchmarkCheckReport {
             "| Benchmark | Before | After | Change | Outcome | Function |\n|---|---:|---:|---:|---|---|\n".to_owned();
         for benchmark in self.benchmarks.iter().take(ROWS_MAX) {
             let comparison = &benchmark.comparison;
-            let function = if benchmark.function.is_empty() { String::new() } else { format_code(&benchmark.function) };
+            let improved = comparison.find_saving(self.bound).and_then(|_| comparison.name_improved_function());
+            let function = improved.unwrap_or(&benchmark.function);
+            let function = if function.is_empty() { String::new() } else { format_code(function) };
             let cells = [
                 format_code(&benchmark.name),
                 format_text(&comparison.baseline.text),
@@ -146,6 +162,7 @@ impl BenchmarkReport {
             RegressionCheckOutcome::TooNoisy { high, .. } => {
                 format!("cannot tell, up to {}", format_percent_change(high))
             }
+            _ if self.comparison.find_saving(allowed_growth_fraction).is_some() => "faster".to_owned(),
             outcome => outcome.name().to_owned(),
         }
     }

@@ -1,34 +1,45 @@
-//! Matches the anonymous functions of JavaScript files, such as the handlers of Express, between builds.
+//! Matches anonymous functions, such as closures and the handlers of Express, between builds.
 //!
-//! Node.js names such a function after its position, as in `(anonymous:L#34:C#20)`. A line that is added above it changes that name, but
-//! not its column, and not its order among the other functions. The functions of a file that cannot be matched count as one, because a
-//! wrong match would look like a regression.
+//! Node.js names such a function after its position, as in `(anonymous:L#34:C#20)`, and compilers [number](super::numbered) it. Code that
+//! is added above it changes that name, but not its column, and not its order in its *family*: its file, or the function that contains it.
+//! The functions of a family that cannot be matched count as one, because a wrong match would look like a regression.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_call_tree::tree::Tree;
+use foldhash::HashSet;
 
 use super::names::{POSITION_MARK, stable_name};
+use super::numbered::NumberedName;
 
 /// A function with this share of a version's cost is expected to occur in each part of the version's time.
 const NOTABLE_SHARE: f64 = 0.01;
 
-/// Where an anonymous function begins.
+/// Where an anonymous function begins. The number that a compiler has given it counts as its line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Position {
-    line: u32,
+    line: u64,
     column: u32,
 }
 
-/// Splits the name of an anonymous function into the part that names its file, and its position.
-fn split_position(name: &str) -> Option<(&str, Position)> {
-    let (file, rest) = name.split_once(POSITION_MARK)?;
+/// Splits the name of an anonymous function into the name of its family, and its position.
+fn split_position(name: &str) -> Option<(String, Position)> {
+    if !name.contains(POSITION_MARK) {
+        let NumberedName { family, order } = NumberedName::parse(name)?;
+        return Some((stable_name(&family).into_owned(), Position { line: order, column: 0 }));
+    }
+    let (_, rest) = name.split_once(POSITION_MARK)?;
     let (line, column) = rest.split_once(')')?.0.split_once(":C#")?;
-    Some((file, Position { line: line.parse().ok()?, column: column.parse().ok()? }))
+    Some((stable_name(name).into_owned(), Position { line: line.parse().ok()?, column: column.parse().ok()? }))
 }
 
-/// Maps each position of one file to the one that stands for its function. `builds` have the positions of each build, the oldest first.
+/// Returns the name under which an anonymous function counts as one with others. Returns `None` for any other function.
+pub(crate) fn family_of(name: &str) -> Option<String> {
+    split_position(name).map(|(family, _)| family)
+}
+
+/// Maps each position of one family to the one that stands for its function. `builds` have the positions of each build, the oldest first.
 /// Positions that cannot be matched are left out.
 fn match_positions(builds: &[BTreeSet<Position>]) -> BTreeMap<Position, Position> {
     let mut matches: BTreeMap<_, _> = builds.iter().flatten().map(|position| (*position, *position)).collect();
@@ -69,7 +80,7 @@ fn find_moves(
             after.retain(|position| !old.contains(position));
         }
         if before.len() == after.len() {
-            moves.extend(before.into_iter().zip(after));
+            moves.extend(before.into_iter().zip(after).filter(|(old, new)| old != new));
         } else {
             vanished.extend(before);
             appeared.extend(after);
@@ -84,7 +95,7 @@ fn find_moves(
 /// Whether the functions of a column have either stayed, or moved by the same number of lines. A position that both builds have can then
 /// belong to two functions.
 fn have_moved_together(before: &[Position], after: &[Position]) -> bool {
-    let shifts = before.iter().zip(after).map(|(old, new)| i64::from(new.line) - i64::from(old.line));
+    let shifts = before.iter().zip(after).map(|(old, new)| i128::from(new.line) - i128::from(old.line));
     before.len() == after.len() && shifts.filter(|shift| *shift != 0).collect::<BTreeSet<_>>().len() <= 1
 }
 
@@ -93,10 +104,16 @@ pub type BuildNames = BTreeSet<String>;
 
 /// Lists the anonymous functions of a call tree.
 pub fn list_anonymous(tree: &Tree) -> BuildNames {
-    tree.iter().map(|(_, name, _)| name).filter(|name| name.contains(POSITION_MARK)).map(str::to_owned).collect()
+    let used: HashSet<_> = tree.iter_with_name_ids().map(|(_, name, _)| name).collect();
+    used.into_iter().map(|id| tree.name_text(id)).filter(|name| family_of(name).is_some()).map(str::to_owned).collect()
 }
 
-/// Lists the anonymous functions that have a notable share of the cost of a call tree, with their callees.
+/// Whether any of `names` is of Node.js. Such a name changes with nearly every edit of its file, unlike the number of a compiler.
+pub fn has_positions(names: &BuildNames) -> bool {
+    names.iter().any(|name| name.contains(POSITION_MARK))
+}
+
+/// Lists the anonymous functions of Node.js that have a notable share of the cost of a call tree, with their callees.
 pub fn list_notable_anonymous(tree: &Tree) -> BuildNames {
     let mut totals = vec![0.0; tree.len() + 1];
     let mut costs = BTreeMap::<&str, f64>::new();
@@ -118,21 +135,30 @@ pub struct AnonymousFunctions(BTreeMap<String, String>);
 impl AnonymousFunctions {
     /// Matches the functions of `builds`, the oldest first.
     pub fn match_builds(builds: &[BuildNames]) -> Self {
-        let mut files = BTreeMap::<&str, Vec<BTreeSet<Position>>>::new();
+        let mut families = BTreeMap::<String, Vec<BTreeSet<Position>>>::new();
         for (index, build) in builds.iter().enumerate() {
-            for (file, position) in build.iter().filter_map(|name| split_position(name)) {
-                files.entry(file).or_insert_with(|| vec![BTreeSet::new(); builds.len()])[index].insert(position);
+            for (family, position) in build.iter().filter_map(|name| split_position(name)) {
+                families.entry(family).or_insert_with(|| vec![BTreeSet::new(); builds.len()])[index].insert(position);
             }
         }
         let matches: BTreeMap<_, _> =
-            files.into_iter().map(|(file, builds)| (file, match_positions(&builds))).collect();
+            families.into_iter().map(|(family, builds)| (family, match_positions(&builds))).collect();
         let mut newest_names = BTreeMap::new();
         let mut names = BTreeMap::new();
         for name in builds.iter().rev().flatten() {
-            let Some((file, position)) = split_position(name) else { continue };
-            let Some(function) = matches[file].get(&position) else { continue };
-            let newest: &String = newest_names.entry((file, *function)).or_insert(name);
-            names.insert(name.clone(), newest.clone());
+            let Some((family, position)) = split_position(name) else { continue };
+            let is_numbered = !name.contains(POSITION_MARK);
+            let common = match matches[&family].get(&position) {
+                Some(function) => {
+                    let own = if is_numbered { stable_name(name).into_owned() } else { name.clone() };
+                    newest_names.entry((family, *function)).or_insert(own).clone()
+                }
+                None => family,
+            };
+            // Without an entry, a numbered function keeps its number, and a function of Node.js loses its position.
+            if common != stable_name(name) {
+                names.insert(name.clone(), common);
+            }
         }
         Self(names)
     }
@@ -143,7 +169,7 @@ impl AnonymousFunctions {
         self.0.retain(|other, _| stable_name(other) != file);
     }
 
-    /// Whether `name` is that of an anonymous function that is told apart from the others in its file.
+    /// Whether `name` is that of a renumbered function, or of a function of Node.js that is told apart from the others in its file.
     pub(crate) fn contains(&self, name: &str) -> bool {
         self.0.contains_key(name)
     }
@@ -159,7 +185,7 @@ mod tests {
     use super::*;
 
     /// Returns for each line of the builds the line that stands for it, or 0 if it is not told apart. All functions have the same column.
-    fn match_lines(builds: &[&[u32]]) -> Vec<u32> {
+    fn match_lines(builds: &[&[u32]]) -> Vec<u64> {
         let name = |line: &u32| format!("./app.js:(anonymous:L#{line}:C#20):{line}");
         let names: Vec<_> = builds.iter().map(|lines| lines.iter().map(name).collect::<BuildNames>()).collect();
         let functions = AnonymousFunctions::match_builds(&names);
@@ -171,6 +197,19 @@ mod tests {
     fn functions_are_followed_through_several_builds() {
         assert_eq!(match_lines(&[&[10, 34], &[10, 37], &[12, 41]]), [12, 41, 12, 41, 12, 41]);
         assert_eq!(match_lines(&[&[10, 34], &[10, 34, 50]]), [10, 34, 10, 34, 50]);
+    }
+
+    #[test]
+    fn numbered_functions_keep_their_names_unless_the_numbers_change() {
+        let check = |builds: [&[u32]; 2], expected: &str| {
+            let name = |number: &u32| format!("main.serve.func{number}");
+            let functions = AnonymousFunctions::match_builds(&builds.map(|it| it.iter().map(name).collect()));
+            let end = |number: &u32| functions.stabilise(&name(number)).replace("main.serve.func", "");
+            assert_eq!(builds.concat().iter().map(end).collect::<String>(), expected, "{builds:?}");
+        };
+        check([&[1, 2], &[1, 2, 3]], "12123");
+        check([&[1, 3], &[1, 4]], "1414");
+        check([&[1, 2, 3], &[1, 3, 4]], "1**1**");
     }
 
     #[test]

@@ -10,10 +10,10 @@ use flamelake_frame_names::code_origin::CodeOrigin;
 use flamelake_readings::amount::format_count_with_noun;
 use flamelake_readings::percent::format_percent_change;
 
-use super::call_paths::{CallPaths, CostColumn, Function, contains, intersect};
+use super::call_paths::{CallPaths, CostColumn, Function, complement, contains, intersect};
 use super::controls::{ExpectedCost, KindPart};
 use super::explanation::CostGrowthExplanation;
-use super::growth::{AverageProcessUsage, CostGrowth, NoVerdictReason, format_rate};
+use super::growth::{AverageProcessUsage, CostGrowth, NoVerdictReason, format_rate, tolerated_growth};
 use super::handlers::{Handlers, NEW_CODE_SHARE_MIN};
 use super::kinds::{CostHistory, WorkKind, learn_kinds};
 use super::lead::{LeadFinder, LeadFunction, OWN_CODE_SHARE_MIN, SuspectFunction};
@@ -34,7 +34,7 @@ pub const STANDARD_ERRORS_MIN: f64 = 4.0;
 /// The minimum noise that is assumed between processes, as a relative standard deviation of a function's share of the cost. That share
 /// differs even between processes that run the same code. A lower measured value is not trusted, because only a few processes are measured.
 /// The constant comes from recorded runs of Go programs, and a test below checks it.
-const PROCESS_NOISE: f64 = 0.07;
+pub(super) const PROCESS_NOISE: f64 = 0.07;
 /// The quantile for a second, deliberately high estimate of the growth in traffic. The normal estimate is the median growth of the call
 /// paths that are presumed unchanged. A function is a regression only if at least half of its additional cost remains with the high
 /// estimate.
@@ -372,6 +372,38 @@ impl<'a> Contrast<'a> {
         let (node, growth) =
             large.max_by(|left, right| left.1.actual_minus_expected().total_cmp(&right.1.actual_minus_expected()))?;
         Some((self.call_paths.name(*node), *growth))
+    }
+
+    /// Whether some code grew by more than a pass tolerates, and only noise or new names keep that from counting as a regression.
+    pub fn has_unexplained_growth(&self) -> bool {
+        let after = &self.sides[1].column;
+        let bar = self.occasion.bar();
+        let least = self.count_least(bar);
+        let is_unexplained = |function: &'a Function| {
+            let expectation = self.expect(function);
+            self.is_intolerable(expectation.growth_in(&expectation.judged, after))
+                && matches!(self.test(function, bar, least), Err(RegressionDismissalReason::Noise))
+        };
+        self.find_costly_replacement().is_some() || self.list_large(least).any(is_unexplained)
+    }
+
+    /// Returns a new function that costs more than a pass tolerates, compared with the functions that it replaces. Normally their caller
+    /// is judged instead. But a caller such as a thread pool runs all the code, so that nothing is left to compare it with.
+    pub(crate) fn find_costly_replacement(&self) -> Option<&'a str> {
+        let [before, after] = self.columns();
+        let kept = complement(&self.replaced.paths, before.count_nodes());
+        let traffic = after.cost_of_paths(&kept) / before.cost_of_paths(&kept).max(1.0);
+        let (new, _) = self.replaced.groups.iter().find(|(_, paths)| {
+            let expected = traffic * before.cost_of_paths(paths);
+            self.is_intolerable(CostGrowth { actual: after.cost_of_paths(paths), expected })
+        })?;
+        Some(self.call_paths.name(*new))
+    }
+
+    fn is_intolerable(&self, growth: CostGrowth) -> bool {
+        let total = self.sides[1].column.total();
+        let tolerated = tolerated_growth(growth.expected / total) * total;
+        growth.actual_minus_expected() > tolerated.max(self.count_least(self.occasion.bar()))
     }
 
     /// Estimates how large a regression could have gone unnoticed, as a fraction of the total cost. The smallest detectable growth differs

@@ -106,6 +106,17 @@ pub fn describe_doubt(handler: &str, fraction: f64) -> String {
     format!("{handler} costs {percent} more, alike in all that it calls: more requests of this kind, or slower code.")
 }
 
+/// A release cannot pass if a regression of this fraction of the service's cost could have gone unnoticed.
+pub const UNSEEN_MAX: f64 = 0.25;
+/// A release can pass even if a regression of this fraction of the service's cost is not ruled out.
+pub(crate) const UNSEEN_MIN: f64 = 0.02;
+
+/// Returns the growth of a function that must be ruled out before a release can pass: a doubling of its cost, within fixed limits. `share`
+/// and the result are fractions of the service's cost.
+pub(crate) fn tolerated_growth(share: f64) -> f64 {
+    share.clamp(UNSEEN_MIN, UNSEEN_MAX)
+}
+
 /// Why a release has no verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoVerdictReason {
@@ -124,6 +135,8 @@ pub enum NoVerdictReason {
     /// Most of the previous version's cost is in call paths that no longer exist, for example because function names changed or symbols are
     /// missing.
     OtherNames,
+    /// Some code costs much more than before. That is neither proven to be a regression, nor explained.
+    UnexplainedGrowth,
 }
 
 impl fmt::Display for NoVerdictReason {
@@ -136,6 +149,7 @@ impl fmt::Display for NoVerdictReason {
             Self::TooFewSamples => "It or the version before it has too few samples, because the service is nearly idle or seldom profiled.",
             Self::TooNoisy => "Even a large regression could not be told from more work, because the service is nearly idle or has no steady functions.",
             Self::OtherNames => "Most functions have other names than in the version before it, as happens without symbols.",
+            Self::UnexplainedGrowth => "Some code costs much more than in the version before it, but that is not a proven regression. Compare the two versions.",
         })
     }
 }

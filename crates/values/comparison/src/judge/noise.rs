@@ -13,7 +13,7 @@ pub(crate) const ROBUST_COUNT_MIN: usize = 8;
 /// The median of the square of a standard normal value.
 pub(crate) const MEDIAN_SQUARE: f64 = 0.4549;
 /// A measured variance counts as clearly larger than an expected one if the difference is at least this many standard errors.
-const CLEARLY: f64 = 2.0;
+pub(super) const CLEARLY: f64 = 2.0;
 /// The statistical efficiency of a median compared with a mean. For example, a variance that is estimated from the median of 100 values
 /// gets only 40 degrees of freedom.
 const MEDIAN_EFFICIENCY: f64 = 0.4;

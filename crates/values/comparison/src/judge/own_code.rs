@@ -12,6 +12,7 @@ use flamelake_frame_kinds::package::{
 };
 use foldhash::{HashMap, HashSet};
 
+use super::anonymous::family_of;
 use super::call_paths::{CallPaths, CostColumn, Function};
 use super::names::{POSITION_MARK, is_nameless, is_task_frame, stable_name};
 
@@ -27,7 +28,9 @@ pub struct ApplicationFunctions {
 impl ApplicationFunctions {
     /// Creates the set from the names of the functions that pass the stack filter `own`.
     pub fn from_names<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
-        let names: HashSet<_> = names.into_iter().map(|name| stable_name(name).into_owned()).collect();
+        // Anonymous functions that cannot be told apart are judged under the name of their family.
+        let variants = |name| family_of(name).into_iter().chain([stable_name(name).into_owned()]);
+        let names: HashSet<_> = names.into_iter().flat_map(variants).collect();
         Self { names, has_bare_names: OnceLock::new() }
     }
 

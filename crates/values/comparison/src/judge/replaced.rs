@@ -28,6 +28,8 @@ pub(crate) struct Replacements {
     /// One entry for each call tree node that calls new functions in the candidate. The first number is the node of its costliest new
     /// callee. The second is the node of its costliest callee that has vanished, if there is one.
     pub(crate) new: Vec<(usize, Option<usize>)>,
+    /// The subtrees of `paths` for each caller, after the node of its costliest new callee.
+    pub(crate) groups: Vec<(usize, Vec<Range<usize>>)>,
     is_minified: bool,
 }
 
@@ -81,7 +83,10 @@ impl Replacements {
                 differing.extend(path);
             }
             found.new.extend(costliest[1].map(|new| (new, costliest[0])));
-            if costliest.iter().all(Option::is_some) && shares[1] <= REPLACES_MAX * shares[0] {
+            if let [Some(_), Some(new)] = costliest
+                && shares[1] <= REPLACES_MAX * shares[0]
+            {
+                found.groups.push((new, differing.clone()));
                 found.paths.append(&mut differing);
             }
         }

@@ -42,6 +42,12 @@ impl TestResult {
         [self.difference - reach, self.difference + reach]
     }
 
+    /// Whether a one-sided test shows with this confidence that the true difference is below `bound`.
+    pub(crate) fn is_below(&self, bound: f64, confidence: f64) -> bool {
+        let distance = Self::from_t_test([self.difference, bound], self.error, self.freedom);
+        self.difference < bound && distance.p / 2.0 < 1.0 - confidence
+    }
+
     /// Returns the largest standard error at which this difference would be significant at the significance level `level`. A smaller error
     /// requires more profiles, so the calculation assumes twice the current degrees of freedom.
     pub(crate) fn find_deciding_error(&self, level: f64) -> f64 {

@@ -1,8 +1,10 @@
-//! Reads the anonymous functions of each version of a service, so that the background check can follow them when their lines move.
+//! Reads the anonymous functions of each version of a service, so that the background check can follow them when their names change.
 
 use std::collections::BTreeMap;
 
-use flamelake_comparison::judge::anonymous::{AnonymousFunctions, BuildNames, list_anonymous, list_notable_anonymous};
+use flamelake_comparison::judge::anonymous::{
+    AnonymousFunctions, BuildNames, has_positions, list_anonymous, list_notable_anonymous,
+};
 use flamelake_model::{HOUR_MS, MINUTE_MS, TimeRange};
 
 use super::fleet::{ReadCallTreeFn, ServiceUsageHistory};
@@ -34,12 +36,12 @@ impl MatchedBuilds {
         for Build { span, version } in builds {
             let processes = fleet.filter_by_version(&version);
             let tree = stacks(&processes.select_profiles_in(span));
+            let of_build = list_anonymous(&tree);
             // Without a new version label, one version can have several builds. Their lines cannot be matched.
-            if span.length_ms() > HOUR_MS {
+            if span.length_ms() > HOUR_MS && has_positions(&of_build) {
                 let at_end = list_anonymous(&stacks(&processes.select_profiles_in(span.truncate_to_last_ms(END_MS))));
                 vanished.extend(list_notable_anonymous(&tree).into_iter().filter(|name| !at_end.contains(name)));
             }
-            let of_build = list_anonymous(&tree);
             names_by_version.entry(version).or_default().extend(of_build.iter().cloned());
             names.extend((!of_build.is_empty()).then_some(of_build));
         }

@@ -7,7 +7,7 @@
 use flamelake_comparison::judge::call_paths::CostColumn;
 use flamelake_comparison::judge::call_paths::intersect;
 use flamelake_comparison::judge::contrast::{Contrast, ContrastPurpose, DetectedRegression, PERIOD_COUNT};
-use flamelake_comparison::judge::growth::{NoVerdictReason, describe_doubt};
+use flamelake_comparison::judge::growth::{NoVerdictReason, UNSEEN_MAX, describe_doubt};
 use flamelake_comparison::judge::subject::MeasuredResource;
 use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS, TimeRange};
 
@@ -35,9 +35,6 @@ const ENVIRONMENTS_MAX: usize = 32;
 /// [`BASELINE_MAX_MS`].
 const BASELINE_SAMPLES: f64 = 20_000.0;
 const BASELINE_MAX_MS: i64 = 8 * HOUR_MS;
-/// A release cannot pass the regression check if its profiles are too noisy. The check must be able to detect a regression of this fraction
-/// of the service's cost.
-const UNSEEN_MAX: f64 = 0.25;
 
 /// The result of checking a release in one environment.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -227,6 +224,9 @@ impl<'a> Scan<'a> {
             (None, _) if let Some(at) = self.search.regressions.iter().position(is_counted) => RolloutOutcome::Fail(at),
             (Some(found), _) => RolloutOutcome::Fail(self.add(Regression { since_ms, ..found }, &before)),
             (None, Some(obstacle)) => return Err(obstacle),
+            (None, None) if contrast.has_unexplained_growth() => {
+                RolloutOutcome::Open(NoVerdictReason::UnexplainedGrowth)
+            }
             (None, None) => RolloutOutcome::Pass(
                 contrast
                     .estimate_detectable_growth()

@@ -4,7 +4,7 @@
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
-use flamelake_comparison::judge::anonymous::{BuildNames, list_anonymous};
+use flamelake_comparison::judge::anonymous::{BuildNames, has_positions, list_anonymous};
 use flamelake_comparison::judge::call_paths::{CallPaths, CostColumn};
 use flamelake_comparison::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, PERIOD_COUNT};
 use flamelake_comparison::judge::growth::AverageProcessUsage;
@@ -105,7 +105,10 @@ impl<'a> Timeline<'a> {
         ];
         let trees = parts.each_ref().map(stacks);
         let mut builds = MatchedBuilds::default();
-        if !list_anonymous(&trees[0]).is_empty() {
+        let anonymous = list_anonymous(&trees[0]);
+        // Numbers change only from one version to another, so most services need no further queries.
+        let has_other_version = stages.len() > 1 || known.iter().any(|build| build.version != stages[0].version);
+        if has_positions(&anonymous) || (has_other_version && !anonymous.is_empty()) {
             let earlier = known.into_iter().filter(|build| build.span.from_ms < parts[0].span.from_ms);
             let current = stages.iter().map(|stage| Build { span: stage.span(), version: stage.version.clone() });
             builds = MatchedBuilds::read(earlier.chain(current).collect(), &fleet, stacks);

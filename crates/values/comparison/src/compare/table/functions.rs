@@ -8,9 +8,8 @@ use flamelake_call_tree::tree::NameId;
 use flamelake_frame_names::frame_name::FrameName;
 
 use super::{IN_BASELINE, IN_BOTH, IN_CANDIDATE};
-use crate::judge::anonymous::{AnonymousFunctions, BuildNames};
+use crate::judge::anonymous::{AnonymousFunctions, BuildNames, family_of};
 use crate::judge::call_paths::CallPaths;
-use crate::judge::names::POSITION_MARK;
 use crate::judge::runtime_work::COLLECTOR;
 use crate::judge::stable_paths::StablePaths;
 
@@ -129,7 +128,7 @@ fn tell_apart_by_file(variants: &mut [StoredName<'_>]) {
 /// Matches the anonymous functions of the two sides. `sums` has the self value of each path on each side.
 pub(super) fn match_anonymous(paths: &CallPathInterner, sums: [&[i64]; 2]) -> AnonymousFunctions {
     let names = paths.names();
-    let anonymous: Vec<_> = (0..names.len() as NameId).filter(|id| names.get(*id).contains(POSITION_MARK)).collect();
+    let anonymous: Vec<_> = (0..names.len() as NameId).filter(|id| family_of(names.get(*id)).is_some()).collect();
     if anonymous.is_empty() {
         return AnonymousFunctions::default();
     }

@@ -129,6 +129,18 @@ pub(super) fn compare_fleets_with_paths(
     compare_fleets_as(paths, fleets, &subject, options)
 }
 
+/// Compares two versions of a service that has enough history for a verdict on the release.
+pub(super) fn compare_versions(fleets: [&SimulatedFleet; 2], options: &ProfileComparisonOptions) -> Comparison {
+    let subject = ComparisonParameters {
+        unit: "nanoseconds".to_owned(),
+        has_two_selections: true,
+        cost: Some(MeasuredResource::Cpu),
+        history_seconds: Some(3600.0),
+        ..ComparisonParameters::default()
+    };
+    compare_fleets_as(StablePaths::default(), fleets, &subject, options).0
+}
+
 /// Compares two fleets whose costs are waits. `cpu_growth` is the factor by which their CPU time grew, if they send it.
 pub(super) fn compare_waits(fleets: [&SimulatedFleet; 2], cpu_growth: Option<f64>) -> Comparison {
     let cores = |together: f64| AggregatedProfileValue { together, ..AggregatedProfileValue::default() };

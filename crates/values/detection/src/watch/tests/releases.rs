@@ -224,6 +224,35 @@ fn an_anonymous_function_is_named_alone_also_if_its_line_has_moved() {
     }
 }
 
+/// Simulates a release that renames the first step of a request. The step has no callers but those of the runtime, as in a thread pool.
+fn judge_renamed(names: [&str; 2], factor: f64) -> RegressionSearch {
+    let mut storage = Storage::default();
+    let mut dice = Dice::new(1);
+    for (cell, pod) in (0..CELLS).flat_map(|cell| (0..3).map(move |pod| (cell, pod))) {
+        let version = usize::from(cell >= RELEASE_CELL);
+        let steps = [(names[version], [1.0, factor][version]), ("Shop!Cart.Load", 1.0), ("Shop!Cart.Save", 1.0)];
+        let counts = steps.map(|(step, factor)| {
+            (format!("System.Threading!ThreadPool.Dispatch;{step}"), dice.count(10_000.0 * factor) * 10_000_000)
+        });
+        let labels = [("version", ["1", "2"][version]), ("pod", &format!("{version}-{pod}"))];
+        storage.push(&labels, cell, counts.into());
+    }
+    search(&storage, CELLS, Vec::new())
+}
+
+#[test]
+fn a_function_with_a_new_number_or_name_does_not_hide_its_growth() {
+    let renumbered = ["Shop!Cart.<PriceAsync>d__4.MoveNext", "Shop!Cart.<PriceAsync>d__5.MoveNext"];
+    let renamed = ["Shop!Cart.Price", "Shop!Cart.Quote"];
+    let has_passed =
+        |found: &RegressionSearch| found.rollouts.iter().any(|it| matches!(it.outcome, RolloutOutcome::Pass(_)));
+    assert!(has_passed(&judge_renamed(renumbered, 1.0)));
+    assert!(has_passed(&judge_renamed(renamed, 1.0)));
+    assert!(!has_passed(&judge_renamed(renamed, 4.0)));
+    let found = judge_renamed(renumbered, 4.0).regressions;
+    assert_eq!(found.iter().map(|it| it.function.as_str()).collect::<Vec<_>>(), [renumbered[1]]);
+}
+
 #[test]
 fn anonymous_functions_that_only_moved_raise_no_alarm() {
     // With ten lines, each function takes the place of the next one.
