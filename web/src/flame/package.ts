@@ -20,7 +20,27 @@ export type Files = ReadonlyMap<string, { file: string }>;
  */
 export function packageOf(name: string, files?: Files): string {
   const text = name.trim();
-  return scriptPackage(text) ?? filePackage(files?.get(name)?.file) ?? library(text) ?? namespace(text) ?? dotted(text);
+  return (
+    scriptPackage(text) ??
+    filePackage(files?.get(name)?.file) ??
+    library(text) ??
+    phpNamespace(text) ??
+    beamModule(text) ??
+    namespace(text) ??
+    dotted(text)
+  );
+}
+
+/** PHP: `Doctrine\ORM\UnitOfWork::commit`. */
+function phpNamespace(name: string): string | undefined {
+  return name.replace(/^\\+/, '').match(/^([\p{Alphabetic}\p{N}_\\]+)\\/u)?.[1];
+}
+
+/** Elixir and Erlang, whose names end with the number of arguments: `Shop.Cart.price/1`, `lists:foldl/3`. */
+function beamModule(name: string): string | undefined {
+  if (!/\/\d\d?$/.test(name)) return undefined;
+  const [path] = name.slice(name.lastIndexOf(' ') + 1).split('/', 1);
+  return path.match(/^[$:']*(?:Elixir\.)?([\w.]+)'?[.:](?!\d)[^.:]*$/)?.[1];
 }
 
 /** Python's built-in modules have files such as `<frozen importlib._bootstrap>`. */

@@ -80,6 +80,7 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<UploadedPprofProfile>, S
         // Formats such as folded stacks do not say what their values measure. A sample rate of 0 keeps these values as counts, instead of
         // converting them to time.
         sample_rate: if format == ProfileFileFormat::Jfr { JFR_RATE } else { 0 },
+        is_default_rate: true,
         spy: "unknown".to_owned(),
     };
     let read = |bytes_max| decode_profile_file(&plain, "", Some(format), &source, DecodeLimits { bytes_max, ..LIMITS });

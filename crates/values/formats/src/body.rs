@@ -229,7 +229,7 @@ fn read(
         }
         ProfileFileFormat::Speedscope => speedscope::series(body, source, limits).map(DecodedRequestBody::from),
         ProfileFileFormat::CpuProfile => cpuprofile::series(body, source, limits).map(DecodedRequestBody::from),
-        ProfileFileFormat::Stackprof => stackprof::series(body, source, limits).map(DecodedRequestBody::from),
+        ProfileFileFormat::Stackprof => stackprof::series(body, source, limits),
         ProfileFileFormat::Flamebearer => {
             flamebearer::series(&crate::json::text(body), source, limits).map(DecodedRequestBody::from)
         }
@@ -248,6 +248,7 @@ fn read(
             if austin::is_recognised(&text) {
                 return austin::series(&text, source, limits);
             }
+            let source = &*folded::apply_profiler_defaults(&text, source);
             let folded::FoldedStacks { stacks, per_count, skipped } = folded::parse_folded(&text, limits)?;
             let mut decoded =
                 DecodedRequestBody { skipped: skipped.messages(), ..stacks_to_series(stacks, per_count, source)? };

@@ -32,6 +32,8 @@ pub(crate) struct Function {
     pub(crate) name: usize,
     pub(crate) file: usize,
     /// First line of the function; 0 = unknown.
+    pub(crate) start_line: i64,
+    /// The line that has the cost; 0 = unknown. A graph can have several lines of one function.
     pub(crate) line: i64,
 }
 
@@ -91,10 +93,10 @@ impl CallGraph {
         let mut stacks = Stacks::new(limits, 0);
         let mut places: Vec<Vec<Place>> = vec![Vec::new(); order.len()];
         for at in order.into_iter().filter(|at| totals[*at] > 0.0) {
-            let Function { name, file, line } = functions[originals[at]];
+            let Function { name, file, start_line, line } = functions[originals[at]];
             let name = stacks.frames.intern_indexed_string(name, texts[name].as_ref())?;
             let file = stacks.frames.intern_indexed_string(file, texts[file].as_ref())?;
-            let frame = stacks.frames.intern_function_line(name, file, line, line)?;
+            let frame = stacks.frames.intern_function_line(name, file, start_line, line)?;
             // Create this function's tree nodes below the nodes of its callers. Those already exist, because `order` lists callers before
             // their callees.
             let mut own_places = Vec::new();

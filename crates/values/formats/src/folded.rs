@@ -1,8 +1,11 @@
 //! Decodes the two text formats of stacks. In `groups` (also called folded or collapsed), a line is `a;b;c 3`. In `lines`, each line is a
 //! stack that counts once.
 
+mod profiler;
+
 use std::borrow::Cow;
 
+pub(crate) use self::profiler::apply_profiler_defaults;
 use crate::skipped::SkippedParts;
 use crate::stacks::{NO_STACK, Stacks};
 use crate::text::{lines, truncate_for_error};
@@ -77,6 +80,8 @@ fn read(text: &str, limits: DecodeLimits, per_count: i64) -> Result<Option<Folde
         negative += usize::from(value < 0);
         // heaptrack ends each frame with a semicolon, the last one too.
         let stack = stack.strip_suffix(';').filter(|rest| !rest.is_empty()).unwrap_or(stack);
+        // Excimer begins some stacks with one.
+        let stack = stack.strip_prefix(';').filter(|rest| !rest.is_empty()).unwrap_or(stack);
         folded.stacks.add_folded(unquoted(stack).as_bytes(), value)?;
     }
     if counted > 0 && counted == twice {
@@ -259,8 +264,10 @@ mod tests {
     }
 
     #[test]
-    fn a_semicolon_at_the_end_is_not_a_frame() {
-        assert_eq!(crate::shown::render_file("main;load; 4\n"), crate::shown::render_file("main;load 4\n"));
+    fn semicolons_at_the_ends_and_spaces_after_them_are_not_part_of_a_stack() {
+        for text in ["main;load; 4\n", ";main;load 4\n", "main; load 4\n"] {
+            assert_eq!(crate::shown::render_file(text), crate::shown::render_file("main;load 4\n"), "{text}");
+        }
     }
 
     #[test]

@@ -114,6 +114,8 @@ pub struct IngestQueryParams {
     pub has_time: bool,
     /// The profiler's sampling frequency, in samples per second. 0 = sample counts are not converted to time.
     pub sample_rate: u32,
+    /// Whether `sample_rate` is only a default, which gives way to that of a profiler that is recognised by its stacks.
+    pub is_default_rate: bool,
     /// The name of the profiler, as the client reports it, such as `pyspy`.
     pub spy: String,
 }

@@ -1,4 +1,4 @@
-//! Decodes the files that Python's cProfile and yappi write for the module `pstats`.
+//! Decodes the files that Python's cProfile, its sampling profiler and yappi write for the module `pstats`.
 //!
 //! A file is one dictionary. Its keys are `(file, line, function)`, and its values are `(primitive calls, calls, self seconds, total
 //! seconds, callers)`. The file records only pairs of caller and callee, so [`call_graph`](crate::call_graph) estimates the full stacks.
@@ -53,11 +53,14 @@ struct Reader<'a> {
     /// Maximum number of (caller, callee) pairs to read. Many functions can refer to the same dictionary of callers, so without a limit a
     /// small file could yield a huge number of pairs.
     calls_max: usize,
+    /// Whether the keys have the lines that were sampled, and not the first lines of their functions.
+    is_sampled: bool,
 }
 
 impl<'a> Reader<'a> {
     fn new(document: &'a Document<'a>, calls_max: usize) -> Self {
-        Self { document, functions: Vec::new(), known: HashMap::new(), graph: CallGraph::default(), calls_max }
+        let graph = CallGraph::default();
+        Self { document, functions: Vec::new(), known: HashMap::new(), graph, calls_max, is_sampled: false }
     }
 
     fn read(&mut self) -> Result<(), &'static str> {
@@ -65,6 +68,9 @@ impl<'a> Reader<'a> {
             .document
             .entries(self.document.root)
             .ok_or("the top-level value of the file is not a Python dictionary")?;
+        self.is_sampled = entries.iter().any(|[key, _]| {
+            matches!(self.document.items(*key), Some([Value::Text(marker)]) if self.document.texts[*marker] == "__sampled__")
+        });
         for [key, value] in entries {
             // A function's key is a tuple of file, line and name. Skip keys that have only one item: they are markers, such as the one that
             // Python's sampling profiler writes.
@@ -116,7 +122,8 @@ impl<'a> Reader<'a> {
         let [Value::Text(file), line, Value::Text(name)] = self.document.items(key)? else { return None };
         // Built-in functions have the file `~`.
         let file = if self.document.texts[*file] == "~" { marshal::EMPTY_TEXT } else { *file };
-        let function = Function { name: *name, file, line: (line.number()? as i64).max(0) };
+        let line = (line.number()? as i64).max(0);
+        let function = Function { name: *name, file, start_line: if self.is_sampled { 0 } else { line }, line };
         let at = *self.known.entry(function).or_insert(self.functions.len());
         if at == self.functions.len() {
             self.functions.push(function);

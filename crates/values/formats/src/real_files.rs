@@ -14,7 +14,7 @@ fn real_json_files_have_their_totals() {
         ("cpuprofile/bun.cpuprofile", ProfileFileFormat::CpuProfile, 2_446_916_000),
         ("cpuprofile/chrome-65-sucrase.cpuprofile", ProfileFileFormat::CpuProfile, 22_010_427_000),
         ("cpuprofile/node-hello-2023.cpuprofile", ProfileFileFormat::CpuProfile, 189_820_000),
-        ("stackprof/ruby-stackprof.json", ProfileFileFormat::Stackprof, 517_000_000),
+        ("stackprof/ruby-stackprof.json", ProfileFileFormat::Stackprof, 565_290_000),
         ("stackprof/simple-cpu-stackprof.json", ProfileFileFormat::Stackprof, 489_000_000),
     ] {
         let Some(body) = flamelake_testkit::read_shared_test_data_or_skip(who, &format!("field/files/{file}")) else {

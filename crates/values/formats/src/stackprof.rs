@@ -1,8 +1,9 @@
 //! Decodes the JSON output of Ruby's stackprof. The key `raw` holds complete stacks. By default stackprof omits it, and then only functions
 //! and their direct callees are known.
 //!
-//! A value is the number of samples times the sampling interval, as in stackprof's own reports. This also holds for allocations, where an
-//! interval of n means that every nth allocation is sampled.
+//! For allocations, an interval of n means that every nth allocation is sampled. For time, [`timing`] says what each sample stands for.
+
+mod timing;
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -10,11 +11,12 @@ use std::fmt;
 use flamelake_pprof::{DecodeError, ProfileHeader};
 use serde::Deserialize;
 
+use self::timing::SampleValues;
 use crate::frame_table::SourcePosition;
 use crate::json::{self, Integer, Number, Rounder, Text};
 use crate::stacks::{ROOT, Stacks};
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, FormatError, IncomingSeries, IngestQueryParams};
+use crate::{DecodeLimits, DecodedRequestBody, FormatError, IngestQueryParams};
 
 /// Maximum size of the JSON body, as a multiple of the size limit of one profile.
 const BODY_PER_PROFILE_MAX: usize = 16;
@@ -22,6 +24,8 @@ const BODY_PER_PROFILE_MAX: usize = 16;
 const INTERVAL_US: f64 = 1000.0;
 /// Maximum number of source lines over which the self value of one function is split.
 const LINES_MAX: usize = 256;
+/// The frame that gets the time of missed samples, if the file does not show where it was spent.
+const MISSED: &str = "[missed samples]";
 
 #[derive(Debug, Deserialize)]
 struct File<'a> {
@@ -36,6 +40,15 @@ struct File<'a> {
     /// The same layout as `raw`, with line numbers in place of frame ids.
     #[serde(default)]
     raw_lines: Option<Vec<Integer<i64>>>,
+    /// For each sample of `raw`, the microseconds since the previous one was recorded.
+    #[serde(default)]
+    raw_timestamp_deltas: Option<Vec<Number>>,
+    /// For each sample of `raw`, the time at which it was taken, in microseconds.
+    #[serde(default)]
+    raw_sample_timestamps: Option<Vec<Number>>,
+    /// How often the timer fired without giving a sample.
+    #[serde(default)]
+    missed_samples: Option<Number>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -105,21 +118,30 @@ pub(crate) fn series(
     body: &[u8],
     source: &IngestQueryParams,
     limits: DecodeLimits,
-) -> Result<Vec<IncomingSeries>, FormatError> {
+) -> Result<DecodedRequestBody, FormatError> {
     if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
         return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
     }
     let text = json::text(body);
     let file: File<'_> = serde_json::from_str(&text).map_err(not_stackprof)?;
     let (name, head, factor) = measure(&file, source)?;
+    let mut values = match name {
+        "wall" => SampleValues::of_wall_clock(&file, factor),
+        "process_cpu" => SampleValues::of_cpu_time(&file, factor),
+        _ => SampleValues::even(factor),
+    };
     let mut stacks = Stacks::new(limits, body.len());
     match file.raw.as_deref().filter(|raw| !raw.is_empty()) {
-        Some(raw) => add_raw_stacks(&file, raw, factor, &mut stacks)?,
-        None => add_estimated_stacks(&file.frames, factor, &mut stacks)?,
+        Some(raw) => add_raw_stacks(&file, raw, &mut values, &mut stacks)?,
+        None => add_estimated_stacks(&file.frames, values.usual, &mut stacks)?,
+    }
+    if values.unplaced >= 1.0 {
+        stacks.add_folded(MISSED.as_bytes(), values.unplaced as i64)?;
     }
     let (service, _) = SuffixProfileType::split_suffix(&source.app.app);
     let tables = stacks.into_tables(&head, 1)?;
-    Ok(tables.map(|tables| source.series_from_tables(service, name, &[], tables)).into_iter().collect())
+    let series = tables.map(|tables| source.series_from_tables(service, name, &[], tables)).into_iter().collect();
+    Ok(DecodedRequestBody { series, warnings: values.warning.into_iter().collect(), ..DecodedRequestBody::default() })
 }
 
 fn not_stackprof(error: impl fmt::Display) -> FormatError {
@@ -153,7 +175,12 @@ fn measure(file: &File<'_>, source: &IngestQueryParams) -> Result<(&'static str,
     }
 }
 
-fn add_raw_stacks(file: &File<'_>, raw: &[Integer<u64>], factor: f64, stacks: &mut Stacks) -> Result<(), FormatError> {
+fn add_raw_stacks(
+    file: &File<'_>,
+    raw: &[Integer<u64>],
+    values: &mut SampleValues,
+    stacks: &mut Stacks,
+) -> Result<(), FormatError> {
     let cut = || not_stackprof("the `raw` array is truncated");
     let lines = file.raw_lines.as_deref().filter(|lines| lines.len() == raw.len());
     let mut rounder = Rounder::default();
@@ -179,7 +206,7 @@ fn add_raw_stacks(file: &File<'_>, raw: &[Integer<u64>], factor: f64, stacks: &m
             };
             node = stacks.child_by_frame_id(node, number)?;
         }
-        stacks.add(node, rounder.round(samples as f64 * factor))?;
+        stacks.add(node, rounder.round(values.take(samples)))?;
         at = end + 1;
     }
     Ok(())

@@ -135,7 +135,7 @@ impl Stacks {
         Ok(())
     }
 
-    /// Adds a folded stack: root first, with frames separated by `;`.
+    /// Adds a folded stack: root first, with frames separated by `;` and any spaces after it.
     pub(crate) fn add_folded(&mut self, stack: &[u8], value: i64) -> Result<(), DecodeError> {
         let same = common_prefix(&self.last, stack);
         // The common prefix may end in the middle of a frame name, as in `a;bc` and `a;bcd`. Reuse a frame only if its name ends at the
@@ -150,7 +150,7 @@ impl Stacks {
         while start <= stack.len() && self.last_nodes.len() < self.limits.depth_max {
             let rest = &stack[start..];
             let end = start + memchr::memchr(b';', rest).unwrap_or(rest.len());
-            node = self.child(node, &stack[start..end])?;
+            node = self.child(node, stack[start..end].trim_ascii_start())?;
             self.last_nodes.push((end, node));
             start = end + 1;
         }

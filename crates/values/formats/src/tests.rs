@@ -22,6 +22,7 @@ pub(crate) fn source(name: &str) -> IngestQueryParams {
         is_now: false,
         has_time: true,
         sample_rate: 100,
+        is_default_rate: true,
         spy: "unknown".to_owned(),
     }
 }

@@ -123,9 +123,12 @@ impl FrameKind {
                 cell.is_found_in(text, regex_syntax::escape)
             }
             MatchMode::Pattern => cell.is_found_in(text, str::to_owned),
-            MatchMode::PackageRoot | MatchMode::PythonModule | MatchMode::RubyModule | MatchMode::Program => {
-                cell.list_alike(text).any(|known| known == text)
-            }
+            MatchMode::PackageRoot
+            | MatchMode::PythonModule
+            | MatchMode::RubyModule
+            | MatchMode::PhpVendor
+            | MatchMode::BeamModule
+            | MatchMode::Program => cell.list_alike(text).any(|known| known == text),
         }
     }
 }

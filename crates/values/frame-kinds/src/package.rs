@@ -73,7 +73,12 @@ fn script_folder(file: &str) -> &str {
 
 /// Like [`package_of`], for a trimmed name whose package is not that of a script file in it.
 fn package_without_script(name: &str) -> &str {
-    let package = node_module(name).or_else(|| library(name)).or_else(|| namespace(name)).or_else(|| dotted(name));
+    let package = node_module(name)
+        .or_else(|| library(name))
+        .or_else(|| php_namespace(name))
+        .or_else(|| beam_module(name))
+        .or_else(|| namespace(name))
+        .or_else(|| dotted(name));
     package.filter(|package| !package.is_empty()).unwrap_or(NO_PACKAGE)
 }
 
@@ -130,6 +135,29 @@ fn library(name: &str) -> Option<&str> {
     let is_module = name[first.len()..].starts_with('!') && !first.contains("::") && !first.contains("operator");
     let is_bracketed = first.starts_with('[') && first.ends_with(']');
     (is_library || is_module || is_bracketed).then(|| first.rsplit('/').next().unwrap_or(first))
+}
+
+/// Returns the namespace of a PHP function: `Doctrine\ORM` for `Doctrine\ORM\UnitOfWork::commit`.
+fn php_namespace(name: &str) -> Option<&str> {
+    memchr::memchr(b'\\', name.as_bytes())?;
+    let path = name
+        .trim_start_matches('\\')
+        .split(|char: char| !char.is_alphanumeric() && !matches!(char, '_' | '\\'))
+        .next()?;
+    path.rsplit_once('\\').map(|(namespace, _)| namespace)
+}
+
+/// Returns the module of a function of Elixir or Erlang, which ends with its number of arguments: `Shop.Cart.price/1`, `lists:foldl/3`.
+fn beam_module(name: &str) -> Option<&str> {
+    let head = name.trim_end_matches(|char: char| char.is_ascii_digit());
+    let head = head.strip_suffix('/').filter(|_| (1..=2).contains(&(name.len() - head.len())))?;
+    // A closure is called `anonymous fn/2 in Shop.Cart.price/1`, or `Shop.Cart.-price/1-fun-0-/2`.
+    let path = head.rsplit(' ').next()?.split('/').next()?;
+    let (module, function) = path.rsplit_once(['.', ':'])?;
+    let module = module.trim_matches(['$', ':', '\'']);
+    let module = module.strip_prefix("Elixir.").unwrap_or(module);
+    let is_module = module.chars().all(|char| char.is_ascii_alphanumeric() || matches!(char, '_' | '.'));
+    (is_module && !module.is_empty() && !starts_with_digit(function)).then_some(module)
 }
 
 /// Returns the package of a Rust or C++ function, which is the first part of its `::` path. Examples of such names are `<alloc::vec::Vec<T>

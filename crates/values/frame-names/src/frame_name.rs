@@ -25,8 +25,8 @@ impl<'a> FrameName<'a> {
         has_number_or_class || matches!(name, [b'|', ..] | [.., b')' | b']'])
     }
 
-    /// Parses the name formats of py-spy, rbspy, yappi, Hermes, cProfile, jeprof, Rails, async-profiler and Datadog's .NET profiler. Any
-    /// other name is returned unchanged as the function.
+    /// Parses the name formats of py-spy, rbspy, yappi, Hermes, cProfile, Python's sampling profiler, tracing-flame, jeprof, Rails,
+    /// async-profiler and Datadog's .NET profiler. Any other name is returned unchanged as the function.
     pub fn parse(name: &'a str) -> Self {
         if let Some(function) = join_dotnet_parts(name) {
             return Self { function: function.into(), file: "", line: 0 };
@@ -42,12 +42,29 @@ impl<'a> FrameName<'a> {
         };
         let placed = bracketed().or_else(appended).and_then(|(function, place)| {
             let (file, line) = split_line(place);
-            let is_file = is_script_file(file) || file.starts_with("<frozen ") || file == "<string>";
+            let is_file = is_script_file(file) || is_python_source(file);
             (is_file && !function.trim_end().is_empty()).then(|| (function.trim_end(), file, line))
         });
-        let (function, file, line) = placed.unwrap_or((name, "", 0));
+        let (function, file, line) = placed.or_else(|| split_colons(name)).unwrap_or((name, "", 0));
         Self { function: remove_addresses(trim_view_numbers(function)), file, line }
     }
+}
+
+fn is_python_source(file: &str) -> bool {
+    file.starts_with("<frozen ") || matches!(file, "<string>" | "<stdin>") || file.strip_suffix(".py").is_some()
+}
+
+/// Returns the function, file and line of Python's `shop.py:price:4`, and of tracing-flame's `shop::price:src/cart.rs:12`. The SDK for
+/// Node.js also writes the first form, but its names stay as they are.
+fn split_colons(name: &str) -> Option<(&str, &str, i64)> {
+    let (rest, line) = name.rsplit_once(':')?;
+    // Python gives the line -1 to code that has none.
+    let line = line.parse::<i64>().ok()?.max(0);
+    let (first, second) = rest.rsplit_once(':').filter(|(first, second)| !first.is_empty() && !second.is_empty())?;
+    if is_python_source(first) {
+        return Some((second, first, line));
+    }
+    second.strip_suffix(".rs").map(|_| (first, second, line))
 }
 
 /// Turns `|lm:Shop |ns:Shop.Orders |ct:Cart |fn:Add |sg:(int)` into `Shop.Orders.Cart.Add`.
@@ -122,6 +139,9 @@ mod tests {
             ("draw(cart.js:4:2)", "draw", "cart.js", 4),
             ("block in add - /app/cart.rb:7", "block in add", "/app/cart.rb", 7),
             ("Cart.add cart.py:4", "Cart.add", "cart.py", 4),
+            ("shop.py:Cart.price:7", "Cart.price", "shop.py", 7),
+            ("<frozen runpy>:_run_code:87", "_run_code", "<frozen runpy>", 87),
+            ("shop::price:src/cart.rs:12", "shop::price", "src/cart.rs", 12),
             (
                 "<built-in method __new__ of type object at 0x7f00c245ea00>",
                 "<built-in method __new__ of type object>",
@@ -152,6 +172,8 @@ mod tests {
             "step__2_1",
             "|lm:x",
             "a.py:3 - add",
+            "./index.js:search:44",
+            "tid:71",
         ] {
             assert_eq!(FrameName::parse(name).function, name);
         }

@@ -59,14 +59,14 @@ pub(crate) struct Push {
     /// Format of the files. Default: recognised from their contents.
     #[arg(long, ignore_case = true, value_parser = format_parser())]
     format: Option<ProfileFileFormat>,
-    /// What the files measure, for formats that do not state it: cpu (the default), wall, off_cpu, alloc_space, inuse_space,
+    /// What the files measure, for formats that do not state it: cpu (usually the default), wall, off_cpu, alloc_space, inuse_space,
     /// mutex_duration, … (docs/ingest.md). Block and mutex profiles of Go look the same: specify `block` or `mutex`, otherwise the
     /// file name decides.
     #[arg(long)]
     kind: Option<String>,
-    /// Samples per second, for formats that count samples of time.
-    #[arg(long, default_value_t = 100, value_name = "HERTZ")]
-    sample_rate: u32,
+    /// Samples per second, for formats that count samples of time. Default: 100, unless the profiler is recognised by its stacks.
+    #[arg(long, value_name = "HERTZ")]
+    sample_rate: Option<u32>,
     /// Duration of the recording, such as 30s, for formats that do not state it. The recording is taken to end now. Without a duration,
     /// queries show totals but no rates.
     #[arg(long, value_parser = crate::time::duration)]
@@ -344,7 +344,7 @@ impl Push {
             files,
             format: None,
             kind: None,
-            sample_rate: 100,
+            sample_rate: None,
             duration: None,
             labels,
             now: true,
@@ -642,7 +642,7 @@ mod tests {
             files: Vec::new(),
             format: None,
             kind: None,
-            sample_rate: 100,
+            sample_rate: None,
             duration: None,
             labels: vec![("service_name".to_owned(), "a".to_owned())],
             now,

@@ -37,6 +37,7 @@ pub(crate) fn parse(
         is_now,
         has_time: is_now || !get("from").is_empty(),
         sample_rate: sample_rate(get("sampleRate")),
+        is_default_rate: get("sampleRate").is_empty(),
         spy: Some(get("spyName")).filter(|spy| !spy.is_empty()).unwrap_or("unknown").to_owned(),
     };
     Ok((source, format_declared_by_request(get("format"), content_type)))

@@ -27,6 +27,7 @@ fn flame_graph(file: &Bytes) -> Result<Vec<UploadedPprofProfile>, String> {
         is_now: true,
         has_time: true,
         sample_rate: 0,
+        is_default_rate: false,
         spy: String::new(),
     };
     let decoded = decode_profile_body(file, "", Some(ProfileFileFormat::Flamebearer), &source, limits)

@@ -72,6 +72,10 @@ fn remove_task_ids(name: &str) -> Option<String> {
     if !name.contains(ID_SEPARATORS) {
         return None;
     }
+    // dotnet-trace writes `Process64 Shop.Api (4100) Args: --verbose`.
+    if let Some((word @ ("Process32" | "Process64"), _)) = name.split_once(' ') {
+        return Some(word.to_owned());
+    }
     // The scripts for perf write `java-4100` and `java-4100/4101`.
     if let Some((command, _)) = name.rsplit_once('-').filter(|(_, id)| is_id(id) && !name.contains(':')) {
         return Some(command.to_owned());
@@ -148,6 +152,7 @@ mod tests {
             ("[pool-1-thread-3 tid=812]", "[pool-1-thread- tid=]"),
             ("java-4100/4101", "java"),
             ("P4100", "P"),
+            ("Process64 Shop.Api (4100) Args: ", "Process64"),
             ("T0:4101", "T0"),
             ("main.(*pool).thread2", "main.(*pool).thread2"),
             ("process_1 (app/main.py:7)", "process_1"),

@@ -14,7 +14,8 @@ use crate::text_type::SuffixProfileType;
 /// Estimates the stacks of a call graph whose functions are named `f0`, `f1` and so on.
 fn estimate(own: &[i64], calls: &[(usize, usize, f64)]) -> Vec<IncomingSeries> {
     let texts: Vec<String> = (0..own.len()).map(|at| format!("f{at}")).chain([String::new()]).collect();
-    let functions: Vec<Function> = (0..own.len()).map(|name| Function { name, file: own.len(), line: 0 }).collect();
+    let functions: Vec<Function> =
+        (0..own.len()).map(|name| Function { name, file: own.len(), ..Function::default() }).collect();
     let calls = calls.iter().map(|&(caller, callee, weight)| Call { caller, callee, weight }).collect();
     let graph = CallGraph { own: own.to_vec(), outside: vec![0.0; own.len()], calls };
     let stacks = graph.into_stacks(&functions, &texts, limits()).unwrap();

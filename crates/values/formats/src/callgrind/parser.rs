@@ -280,7 +280,7 @@ impl<'a> Parser<'a> {
         let name = if name == 0 { self.intern("[unknown]") } else { name };
         let function = *self.functions.entry(key).or_insert(self.is_defined.len());
         if function == self.is_defined.len() {
-            self.costs.functions.push(Function { name, file, line: 0 });
+            self.costs.functions.push(Function { name, file, ..Function::default() });
             self.costs.own.push(Vec::new());
             self.is_defined.push(false);
         }

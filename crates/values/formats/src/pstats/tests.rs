@@ -23,8 +23,11 @@ fn seconds(ns: i64) -> Vec<u8> {
     [&b"g"[..], &(ns as f64 / 1e9).to_le_bytes()].concat()
 }
 
+fn text(text: &str) -> Vec<u8> {
+    [&b"t"[..], &(text.len() as u32).to_le_bytes(), text.as_bytes()].concat()
+}
+
 fn key(name: &str) -> Vec<u8> {
-    let text = |text: &str| [&b"t"[..], &(text.len() as u32).to_le_bytes(), text.as_bytes()].concat();
     tuple(&[text("~"), integer(0), text(name)])
 }
 
@@ -50,6 +53,16 @@ fn calls_without_a_caller_are_at_the_root() {
     let file = dictionary([entry("c", 2, [40, 40], vec![caller("a", 30)])]);
     assert_eq!(render_file(file), "s wall:wall:nanoseconds\n  a;c 30\n  c 10\n");
     assert_eq!(render_file(b"{0"), "the profile holds no samples");
+}
+
+#[test]
+fn the_sampling_profiler_has_an_entry_for_each_line_of_a_function() {
+    let line = |line: i32| {
+        let costs = tuple(&[integer(1), integer(1), seconds(20), seconds(20), dictionary([])]);
+        [tuple(&[text("shop.py"), integer(line), text("price")]), costs]
+    };
+    let file = dictionary([line(4), line(5), [tuple(&[text("__sampled__")]), b"T".to_vec()]]);
+    assert_eq!(render_file(file), "s wall:wall:nanoseconds\n  price shop.py:4 20\n  price shop.py:5 20\n");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Tests of stackprof files.
 
 use super::*;
-use crate::shown::render;
+use crate::shown::{own_costs, render};
 use crate::tests::{limits, source};
 
 const FRAMES: &str = r#""frames":{"1":{"name":"main","file":"/shop.rb","line":3,"total_samples":4,"samples":1,"edges":{"2":3,"1":1}},
@@ -11,7 +11,7 @@ const RAW: &str = r#""raw":[1,1,1,2,1,2,3,1,18446744073709551615,1]"#;
 
 fn read(file: &str) -> Result<String, String> {
     let series = series(file.as_bytes(), &source("s.cpu"), limits());
-    series.map(|series| render(&series)).map_err(|refused| refused.to_string())
+    series.map(|decoded| render(&decoded.series)).map_err(|refused| refused.to_string())
 }
 
 #[test]
@@ -31,6 +31,36 @@ fn the_mode_says_what_is_measured() {
             assert_eq!(read(&body), Ok(format!("s {kind}\n{stacks}")), "{body}");
         }
     }
+}
+
+/// Returns the self costs in microseconds, and the number of warnings, for two samples of `main`, one of `work` and one of `main`.
+fn time(mode: &str, fields: &str) -> (String, usize) {
+    let file = format!(r#"{{"mode":"{mode}","interval":1000,{FRAMES},"raw":[1,1,2,2,1,2,1,1,1,1],{fields}}}"#);
+    let decoded = series(file.as_bytes(), &source("s"), limits()).unwrap();
+    let costs = own_costs(&decoded.series).into_values().flatten();
+    let mut costs: Vec<_> = costs.map(|(name, cost)| format!("{name} {}", cost / 1000)).collect();
+    costs.sort();
+    (costs.join(", "), decoded.warnings.len())
+}
+
+#[test]
+fn missed_samples_count_where_the_time_was_spent() {
+    let pending = r#""missed_samples":70,"raw_timestamp_deltas":[1000,1000,1000,1000],"raw_sample_timestamps":[0,1000,2000,73000]"#;
+    assert_eq!(time("wall", pending), ("main 3000, work 71000".to_owned(), 0));
+    assert_eq!(time("cpu", pending), ("main 3000, work 71000".to_owned(), 0));
+    let paused = pending.replace(r#""missed_samples":70"#, r#""missed_samples":0"#);
+    assert_eq!(time("wall", &paused).0, "main 3000, work 1000");
+    let old_version = r#""missed_samples":70,"raw_timestamp_deltas":[1000,1000,71000,1000]"#;
+    assert_eq!(time("wall", old_version).0, "main 3000, work 71000");
+    assert_eq!(time("cpu", old_version).0, "[missed samples] 70000, main 3000, work 1000");
+    assert_eq!(time("wall", r#""missed_samples":70"#).0, "[missed samples] 70000, main 3000, work 1000");
+}
+
+#[test]
+fn a_sample_of_cpu_time_counts_as_a_tick_of_the_kernel() {
+    let with_a_wait = r#""raw_timestamp_deltas":[4010,3950,300000,8000]"#;
+    assert_eq!(time("cpu", with_a_wait), ("main 12000, work 4000".to_owned(), 1));
+    assert_eq!(time("cpu", r#""missed_samples":0"#), ("main 3000, work 1000".to_owned(), 1));
 }
 
 #[test]
@@ -72,7 +102,12 @@ fn what_is_none_is_refused() {
 
 #[test]
 fn fuzz_stackprof() {
-    let corpus = [format!(r#"{{"mode":"wall","interval":5,{FRAMES},{RAW}}}"#), format!(r#"{{"mode":"cpu",{FRAMES}}}"#)];
+    let corpus = [
+        format!(
+            r#"{{"mode":"wall","interval":5,{FRAMES},{RAW},"raw_timestamp_deltas":[5,9],"raw_sample_timestamps":[1,70]}}"#
+        ),
+        format!(r#"{{"mode":"cpu","missed_samples":3,{FRAMES}}}"#),
+    ];
     flamelake_testkit::fuzz::fuzz_with_mutations("stackprof", &corpus.map(String::into_bytes), |input| {
         let _ = series(input, &source("s"), limits());
     });

@@ -67,6 +67,10 @@ pub(crate) enum MatchMode {
     PythonModule,
     /// The first segment of a Ruby file's path.
     RubyModule,
+    /// The first segment of a PHP namespace.
+    PhpVendor,
+    /// The first segment of a module of Erlang or Elixir.
+    BeamModule,
     BinaryPathStart,
     /// The start of the binary's file name.
     BinaryStart,
@@ -97,14 +101,25 @@ pub(super) const TABLE: &[Row] = &[
         "path", "reflect", "regexp", "runtime", "slices", "sort", "strconv", "strings", "sync", "syscall", "text", "time", "type:",
         "unicode", "unique", "vendor", "weak", "java", "javax", "jdk", "sun", "kotlin", "kotlinx", "scala", "clojure", "groovy", "System",
         "Microsoft", "std", "core", "alloc", "hashbrown", "__gnu_cxx", "node:", "v8", "libc", "libjvm", "linux-vdso", "ld-linux",
-        "testing", "node", "Interop", "Internal", "compiler_builtins", "__cxxabiv1", "__rustc", "android", "vdso",
+        "testing", "node", "Interop", "Internal", "compiler_builtins", "__cxxabiv1", "__rustc", "android", "vdso", "php",
     ] },
     Row { kind: FrameKind::Runtime, mode: MatchMode::PackageStart, texts: &["com/sun/"] },
     // Frames that stand for the runtime itself, and the markers and stubs that profilers report for V8 and the JVM.
-    Row { kind: FrameKind::Runtime, mode: MatchMode::NameStart, texts: &["V8::", "I2C/C2I adapters", "StubRoutines "] },
+    Row { kind: FrameKind::Runtime, mode: MatchMode::NameStart, texts: &[
+        "V8::", "I2C/C2I adapters", "StubRoutines ",
+        // The root of each stack of dotnet-trace.
+        "Process32 ", "Process64 ",
+        // jemalloc, which is often linked into the program. Each stack of its heap profiles ends with these frames.
+        "je_", "prof_backtrace", "prof_tctx_create", "prof_alloc_prep", "imalloc", "irallocx", "ixallocx",
+    ] },
+    // The entry points of allocators.
+    Row { kind: FrameKind::Runtime, mode: MatchMode::Function, texts: &[
+        "malloc", "calloc", "realloc", "mallocx", "rallocx", "xallocx", "posix_memalign", "aligned_alloc", "memalign", "malloc_default",
+        "do_rallocx", "do_realloc_nonnull_zero",
+    ] },
     // Ruby's built-in methods, and Java's launcher as JFR names it.
     Row { kind: FrameKind::Runtime, mode: MatchMode::NamePart, texts: &["[c function]", "/bin/java."] },
-    // The JVM's internal C++ classes. JVM profilers report these frames without a binary.
+    // The JVM's internal C++ classes, and PHP's classes without a namespace. Their profilers report these frames without a binary.
     Row { kind: FrameKind::Runtime, mode: MatchMode::BareMethodStart, texts: &[
         "AccessInternal", "Arena", "C1", "C2", "ciE", "ciI", "ciM", "ciO", "ciT", "ClassFile", "ClassLoader", "CodeCache", "CollectedHeap",
         "Compil", "ConcurrentGC", "ConstantPool", "Deoptimization", "G1", "GangWorker", "GCTask", "GraphBuilder", "GraphKit", "IndexSet",
@@ -112,14 +127,14 @@ pub(super) const TABLE: &[Row] = &[
         "LIR", "MemAllocator", "ObjAllocator", "ObjArray", "ObjectMonitor", "ObjectSynchronizer", "OopOop", "OopStorage", "OptoRuntime",
         "Parker", "Phase", "PS", "Runtime1", "Safepoint", "SharedRuntime", "Shenandoah", "SystemDictionary", "Thread::",
         "ThreadLocalAlloc", "TypeArrayKlass", "VM", "WatcherThread", "WorkerThread", "ZBarrier", "ZMark", "oopDesc", "ParallelScavenge",
-        "ParallelTaskTerminator", "ScavengeRoots", "StealTask", "StringTable",
+        "ParallelTaskTerminator", "ScavengeRoots", "StealTask", "StringTable", "PDO::", "PDOStatement::", "mysqli", "ComposerAutoloaderInit",
     ] },
     // The modules that are built into Node.js, Python and Ruby.
     Row { kind: FrameKind::Runtime, mode: MatchMode::PathStart, texts: &["node:", "<frozen", "<internal", "<cfunc>"] },
     // The source files of compilers and system libraries.
     Row { kind: FrameKind::Runtime, mode: MatchMode::PathPart, texts: &[
         "/rustc/", "/rustlib/", "/usr/include/", "/usr/lib/gcc/", "/usr/src/debug/", "/glibc", "/sysdeps/", "/csu/", "/nptl/",
-        "/libstdc++",
+        "/libstdc++", "/jemalloc/", "jemalloc-sys-",
     ] },
     // Python's profilers strip the installation folder from their paths.
     Row { kind: FrameKind::Runtime, mode: MatchMode::PythonModule, texts: &[
@@ -137,6 +152,16 @@ pub(super) const TABLE: &[Row] = &[
         "benchmark", "bundler", "cgi", "csv", "delegate", "digest", "erb", "fileutils", "forwardable", "ipaddr", "json", "logger",
         "monitor", "mutex_m", "net", "openssl", "ostruct", "pathname", "psych", "random", "rubygems", "securerandom", "set", "singleton",
         "socket", "tempfile", "time", "timeout", "uri", "weakref",
+    ] },
+    Row { kind: FrameKind::Runtime, mode: MatchMode::BeamModule, texts: &[
+        "Access", "Agent", "Application", "Atom", "Base", "Calendar", "Code", "Collectable", "Date", "DateTime", "DynamicSupervisor",
+        "Enum", "Enumerable", "Exception", "File", "Float", "GenServer", "IO", "Inspect", "Integer", "JSON", "Kernel", "Keyword", "List",
+        "Logger", "Macro", "Map", "MapSet", "Module", "NaiveDateTime", "Path", "Process", "Protocol", "Range", "Regex", "Registry",
+        "Stream", "String", "Supervisor", "System", "Task", "Time", "Tuple", "URI", "application", "array", "base64", "binary", "code",
+        "crypto", "dict", "erl_eval", "erlang", "erts_internal", "ets", "file", "gb_sets", "gb_trees", "gen", "gen_event", "gen_server",
+        "gen_statem", "gen_tcp", "inet", "io", "io_lib", "io_lib_format", "json", "lists", "logger", "maps", "math", "ordsets", "os",
+        "persistent_term", "prim_inet", "proc_lib", "proplists", "queue", "rand", "re", "sets", "ssl", "string", "supervisor", "timer",
+        "unicode", "unicode_util", "zlib",
     ] },
     // System libraries and language runtimes. A name in brackets, such as `[vdso]`, is a mapping without a file.
     Row { kind: FrameKind::Runtime, mode: MatchMode::BinaryStart, texts: &[
@@ -171,7 +196,7 @@ pub(super) const TABLE: &[Row] = &[
         "rand_", "ppv_lite86/", "rayon", "regex/", "regex_", "reqwest/", "ring/", "rustls/", "scoped_tls/", "serde", "smallvec/",
         "socket2/", "sqlx", "tokio_", "tonic/", "tower/", "tower_", "tracing/", "tracing_", "url/", "want/", "warp/", "absl/", "boost/",
         "Eigen/", "folly/", "google/", "grpc/", "grpc_core/", "nlohmann/", "spdlog/", "tbb/", "tcmalloc/", "addr2line/", "flate2/", "gimli/",
-        "miniz_oxide/", "rustc_demangle/", "symbolic_",
+        "miniz_oxide/", "rustc_demangle/", "symbolic_", "tikv_jemalloc", "jemallocator/", "jemalloc_pprof/", "pprof_util/", "mimalloc/",
     ] },
     // The folders in which build tools store the source code of dependencies.
     Row { kind: FrameKind::Library, mode: MatchMode::PathPart, texts: &[
@@ -186,6 +211,20 @@ pub(super) const TABLE: &[Row] = &[
         "numpy", "opentelemetry", "pandas", "psycopg", "psycopg2", "pydantic", "pymongo", "pyroscope", "redis", "requests",
         "rest_framework", "scipy", "sentry_sdk", "sklearn", "sqlalchemy", "starlette", "tensorflow", "torch", "tornado", "urllib3",
         "uvicorn", "werkzeug", "yaml",
+    ] },
+    // Widely used libraries of PHP, Elixir and Erlang, for profiles without paths.
+    Row { kind: FrameKind::Library, mode: MatchMode::PhpVendor, texts: &[
+        "Amp", "ApiPlatform", "Aws", "Brick", "Cake", "Carbon", "CodeIgniter", "Composer", "DI", "Doctrine", "Dompdf", "Dotenv", "Drupal",
+        "Elastic", "Elasticsearch", "FastRoute", "Filament", "Firebase", "Google", "GraphQL", "GuzzleHttp", "Hyperf", "Illuminate",
+        "Inertia", "JMS", "Laminas", "Laravel", "Lcobucci", "League", "Livewire", "Magento", "MongoDB", "Monolog", "Nette", "Nyholm",
+        "OpenTelemetry", "PHPMailer", "PHPUnit", "PhpAmqpLib", "PhpOffice", "PhpParser", "Predis", "Psr", "Ramsey", "React", "Sentry",
+        "Shopware", "Slim", "Smarty", "Spatie", "Stripe", "Swoole", "Symfony", "TYPO3", "Twig", "Webmozart", "Zend", "yii",
+    ] },
+    Row { kind: FrameKind::Library, mode: MatchMode::BeamModule, texts: &[
+        "Absinthe", "Ash", "Bandit", "Broadway", "Cachex", "DBConnection", "Decimal", "Ecto", "ExAws", "Finch", "GenStage", "Gettext",
+        "HTTPoison", "Jason", "Mint", "MyXQL", "NimblePool", "Oban", "Phoenix", "Plug", "Poison", "Postgrex", "Redix", "Req", "Sentry",
+        "Swoosh", "Tesla", "ThousandIsland", "Timex", "cow_http", "cowboy", "cowboy_handler", "cowboy_http", "cowboy_http2", "cowboy_req",
+        "cowboy_router", "cowboy_stream_h", "hackney", "jiffy", "jsx", "poolboy", "ranch", "ranch_tcp", "telemetry",
     ] },
     // The native extensions of Python and Node.js.
     Row { kind: FrameKind::Library, mode: MatchMode::BinaryPart, texts: &[".cpython-", ".abi3.so", ".node"] },

@@ -6,7 +6,10 @@ use flamelake_frame_names::java_name::ALLOCATED_CLASS_PREFIX;
 use flamelake_frame_names::source_file::{is_interpreted, split_around};
 use flamelake_frame_names::unnamed_frame::find_binary_of_address;
 
-use super::{FunctionSymbol, NO_PACKAGE, package_without_script, script_in, standard_module, starts_with_digit};
+use super::{
+    FunctionSymbol, NO_PACKAGE, beam_module, package_without_script, php_namespace, script_in, standard_module,
+    starts_with_digit,
+};
 use crate::frame_kind::FrameKind::{self, Generated, Kernel, Library, Profiler, Runtime};
 use crate::frame_kind::MatchMode;
 
@@ -83,6 +86,12 @@ impl FunctionSymbol<'_> {
         if is_native || function.contains("<frozen") || function.starts_with(':') {
             return CodeOrigin::Runtime;
         }
+        if php_namespace(function).is_some() {
+            return origin_by_root(MatchMode::PhpVendor, package);
+        }
+        if beam_module(function).is_some() {
+            return origin_by_root(MatchMode::BeamModule, package);
+        }
         if Library.is_shown_by(MatchMode::PackageStart, package) {
             return CodeOrigin::Library;
         }
@@ -97,6 +106,15 @@ impl FunctionSymbol<'_> {
             return CodeOrigin::Runtime;
         }
         CodeOrigin::Own
+    }
+}
+
+/// Guesses the origin from the first segment of a package, in a language that has its own rows in the table.
+fn origin_by_root(mode: MatchMode, package: &str) -> CodeOrigin {
+    match package.split(['\\', '.']).next().unwrap_or_default() {
+        root if Runtime.is_shown_by(mode, root) => CodeOrigin::Runtime,
+        root if Library.is_shown_by(mode, root) => CodeOrigin::Library,
+        _ => CodeOrigin::Own,
     }
 }
 
@@ -218,6 +236,9 @@ mod tests {
             ("./usr/lib/jvm/java-17-openjdk-amd64/bin/java", "", ""), ("vdso.clock_gettime", "", ""),
             ("/tmp/a/libasyncProfiler-linux-x64-94af.so.WallClock::signalHandler", "", ""), ("Profiler::recordSample", "", ""),
             ("StackWalker::walkFP", "", "libasyncProfiler.so"), ("get_sigframe.constprop.0.isra.0", "", ""), ("tcp_ack.cold_[k]", "", ""),
+            ("prof_backtrace_impl", "", "shop"), ("do_rallocx", "", "shop"), ("Process64 Shop.Api (7) Args: ", "", ""),
+            ("tsd_fetch", "/build/tikv-jemalloc-sys-1f2e/out/build/include/tsd.h", "shop"),
+            ("<tikv_jemallocator::Jemalloc as core::alloc::global::GlobalAlloc>::alloc", "", "shop"),
             ("p9_client_rpc", "", "[kernel]/9pnet"), ("do_work.any.suffix", "", "vmlinux"), ("nf_hook.x", "", "[kernel.kallsyms]"),
         ];
         for (name, file, binary) in others {
@@ -238,17 +259,20 @@ mod tests {
             "libc.so.6.start_thread", "memcpy", "[truncated]", "other", "std::vector<int>::push_back", "<alloc::vec::Vec<T> as Drop>::drop",
             "io.discard.Write", ":Node.js:0", "oopDesc* PSPromotionManager::copy<false>",
             "./usr/lib/x86_64-linux-gnu/libz.so.1", "./opt/java/lib/libnio.so",
+            "Enum.reduce/3", "Elixir.Enum:-map/2-lists^map/1-1-/2", "lists:foldl/3", ":gen_server.loop/7", "php::strlen", "PDO::query",
             "System.String.Concat", "node:fs:readFile:7", "decode (/usr/lib/python3.11/json/decoder.py:337)",
         ]);
         #[rustfmt::skip]
         check(CodeOrigin::Library, &[
             "github.com/gin-gonic/gin.(*Context).Next", "go.uber.org/zap.(*Logger).Info", "io/netty/channel/nio/NioEventLoop.run",
             "org.springframework.web.servlet.DispatcherServlet.doDispatch", "tokio::runtime::park", "get (site-packages/requests/api.py:7)",
+            r"Doctrine\ORM\UnitOfWork::createEntity", r"Twig\Template->render", "{closure:/app/vendor/acme/a.php(3)}", "Ecto.Repo.Queryable.all/3",
         ]);
         #[rustfmt::skip]
         check(CodeOrigin::Own, &[
             "main.applyDiscounts", "shop/pricing.Apply", "github.com/acme/shop/cart.(*Store).Load", "go.acme.com/shop.Run", "Shop.checkout",
             "com/acme/Waste.sign", "io/acme/Cart.add", "net.acme.Cart.add", "shop::cart::add", "run (app/main.py:7)",
+            r"App\Service\Cart::price", r"App\helper", "Shop.Cart.price/1", "anonymous fn/2 in Shop.Cart.price/1", "cart:price/1", "Carbon.Api.Get",
         ]);
     }
 }

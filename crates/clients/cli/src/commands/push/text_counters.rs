@@ -27,6 +27,7 @@ pub(crate) fn convert(format: ProfileFileFormat, plain: &Bytes, bytes_max: usize
         is_now: false,
         has_time: true,
         sample_rate: 0,
+        is_default_rate: false,
         spy: String::new(),
     };
     let mut decoded =

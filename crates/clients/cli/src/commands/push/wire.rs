@@ -93,10 +93,7 @@ fn ingest_path(push: &Push, format: ProfileFileFormat) -> anyhow::Result<String>
     let ends_in_kind = || service.rsplit_once('.').is_some_and(|(_, end)| is_short_profile_type_name(end));
     // For these formats, the server reads a suffix such as `.cpu` as the kind of profile. It would therefore misread a service that is
     // named `shop.cpu`.
-    let is_misleading =
-        matches!(format, ProfileFileFormat::Speedscope | ProfileFileFormat::Pstats | ProfileFileFormat::Callgrind)
-            && kind.is_none()
-            && ends_in_kind();
+    let is_misleading = accepts_kind(format) && kind.is_none() && ends_in_kind();
     // The `name` parameter of `/ingest` starts with an application name, normally the service name. If the service name has characters that
     // are not allowed there, or would be misread, send the placeholder `push` instead. The label `service_name` still carries the real
     // name.
@@ -116,9 +113,9 @@ fn ingest_path(push: &Push, format: ProfileFileFormat) -> anyhow::Result<String>
         labels.push(format!("{label}={}", quote_label_value(value)));
     }
     let name = format!("{name}{{{}}}", labels.join(","));
-    let rate = push.sample_rate.to_string();
     let mut query = Serializer::new(String::new());
-    query.append_pair("name", &name).append_pair("format", format.name()).append_pair("sampleRate", &rate);
+    query.append_pair("name", &name).append_pair("format", format.name());
+    query.extend_pairs(push.sample_rate.map(|rate| ("sampleRate", rate.to_string())));
     query.append_pair("spyName", "flamelake-push");
     if let Some(duration) = push.duration {
         let until_ms = SystemClock::shared().unix_nanos() / 1_000_000;
@@ -131,17 +128,15 @@ fn ingest_path(push: &Push, format: ProfileFileFormat) -> anyhow::Result<String>
     Ok(format!("ingest?{}", query.finish()))
 }
 
-/// Returns the profile kind for the `name` parameter of `/ingest`. Formats that hold only stacks do not state a kind,
-/// so they default to CPU time. A speedscope file states its unit, from which the server derives the default.
+/// Whether a format leaves open what it measures.
+fn accepts_kind(format: ProfileFileFormat) -> bool {
+    use ProfileFileFormat::{Callgrind, Folded, Lines, Pstats, Speedscope, Tree, Trie};
+    matches!(format, Folded | Lines | Tree | Trie | Speedscope | Pstats | Callgrind)
+}
+
+/// Returns the profile kind for the `name` parameter of `/ingest`. Without one, the server chooses the default.
 pub(super) fn kind(push: &Push, format: ProfileFileFormat) -> anyhow::Result<Option<&str>> {
-    let given = push.kind.as_deref();
-    let kind = match format {
-        ProfileFileFormat::Folded | ProfileFileFormat::Lines | ProfileFileFormat::Tree | ProfileFileFormat::Trie => {
-            given.or(Some("cpu"))
-        }
-        ProfileFileFormat::Speedscope | ProfileFileFormat::Pstats | ProfileFileFormat::Callgrind => given,
-        _ => None,
-    };
+    let kind = push.kind.as_deref().filter(|_| accepts_kind(format));
     if let Some(unknown) = kind.filter(|kind| !is_short_profile_type_name(kind)) {
         bail!(
             "--kind {unknown:?} is unknown: {} files measure cpu, wall, off_cpu, inuse_space, alloc_space, mutex_duration, block_duration or \
@@ -215,7 +210,7 @@ mod tests {
             files: Vec::new(),
             format: None,
             kind: Some("wall".to_owned()),
-            sample_rate: 99,
+            sample_rate: Some(99),
             duration: None,
             labels,
             now: false,
@@ -259,8 +254,8 @@ mod tests {
             ("a", ProfileFileFormat::Speedscope, "a{"),
             ("a.cpu", ProfileFileFormat::Speedscope, "push{"),
             ("a.b", ProfileFileFormat::Speedscope, "a.b{"),
-            ("a", ProfileFileFormat::Folded, "a.cpu{"),
-            ("a.wall", ProfileFileFormat::Folded, "a.wall.cpu{"),
+            ("a", ProfileFileFormat::Folded, "a{"),
+            ("a.wall", ProfileFileFormat::Folded, "push{"),
         ] {
             let push = Push::for_current_profile(Path::new("x"), service, Target::default());
             let post = post(&push, format, &Bytes::new(), Bytes::new()).unwrap();
