@@ -50,7 +50,7 @@ export function Trace({ id }: { id: string }) {
           <Notes notes={report.notes} />
           <div className="overview-tables">
             {report.parts.map((part) => (
-              <Part key={`${part.to.service} ${part.to.kind}`} part={part} traceId={report.trace_id} />
+              <Part key={`${part.to.service} ${part.to.kind} ${part.to.labels}`} part={part} traceId={report.trace_id} />
             ))}
           </div>
           {report.waits.length > 0 && (
@@ -64,7 +64,7 @@ export function Trace({ id }: { id: string }) {
               </div>
               <ul className="finding-list">
                 {report.waits.map((lead) => (
-                  <LeadRow key={`${lead.to.service} ${lead.text}`} lead={lead} />
+                  <LeadRow key={`${lead.to.service} ${lead.to.labels} ${lead.text}`} lead={lead} />
                 ))}
               </ul>
             </section>

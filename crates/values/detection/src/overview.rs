@@ -310,13 +310,13 @@ impl TraceReport {
     }
 }
 
-/// The samples of a request in one service and one kind of measurement.
+/// The samples of a request in one endpoint of one pod, for one kind of measurement.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "TracePart")]
 pub struct ServiceTraceSummary {
     /// The display name of the kind of measurement.
     pub title: String,
-    /// The endpoint of most of the samples. It can be empty.
+    /// The endpoint of the samples. It can be empty.
     pub endpoint: String,
     /// The pod in which the samples were taken. It can be empty.
     pub pod: String,

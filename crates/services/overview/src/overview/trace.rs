@@ -1,10 +1,11 @@
 //! Finds the samples of a trace or a span in all services, and what these services waited for meanwhile.
 
+mod visits;
+
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_detection::overview::{ServiceTraceSummary, TraceReport};
-use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::push_summary::CONTINUOUS_PROFILING_GAP_MAX_MS;
 use flamelake_model::{MINUTE_MS, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name};
@@ -15,16 +16,17 @@ use flamelake_query_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind
 use flamelake_query_model::query::{HeatmapQuery, Query, SampleFilter, Selection, kind};
 use flamelake_readings::amount::{format_aggregated_value, format_count_with_noun};
 use flamelake_readings::reading::{AggregatedProfileValue, QueryResultCaveat};
-use flamelake_readings::topic::{ENDPOINT_LABELS, ProfileCategory};
+use flamelake_readings::topic::ProfileCategory;
 use flamelake_readings::type_name::sample_unit_of;
 use flamelake_wire::request_id::TraceOrSpanId;
 
+use self::visits::{Visit, list_labels_of_visits, list_visits_by_service};
 use super::source::{KindProfiles, widen_to_service};
 use super::waits::find_waits;
 use crate::Overviews;
 
-/// The maximum number of sections in a trace report, which has one section per service and kind of measurement. `FUNCTIONS_MAX` limits the
-/// functions per section, and `SERVICES_MAX` the services whose waiting time is read.
+/// The maximum number of sections in a trace report, which has one section per pod, endpoint and kind of measurement. `FUNCTIONS_MAX` limits the
+/// functions per section, and `SERVICES_MAX` the pods or services whose waiting time is read.
 const PARTS_MAX: usize = 24;
 const FUNCTIONS_MAX: usize = 3;
 const SERVICES_MAX: usize = 8;
@@ -121,7 +123,7 @@ impl Overviews {
         Ok(overlapping.map(|profile| profile.first_ms).fold(start_ms, i64::min))
     }
 
-    /// Adds the samples of the trace or span to the report. For each service that has such samples, it returns a selection of the pod and
+    /// Adds the samples of the trace or span to the report. For each pod that has such samples, it returns a selection of the pod and
     /// the time range in which the traced request ran.
     async fn add_parts(
         &self,
@@ -136,22 +138,22 @@ impl Overviews {
         let start_ms = selection.range.start().0;
         for all_requests in sources.iter().filter(|source| can_have_ids(source)) {
             let source = all_requests.with_label(label, value);
-            let mut by_service = BTreeMap::<String, Vec<HeatmapDot>>::new();
-            for dot in self.read_dots(request, &source, HeatmapDotKind::Profile).await? {
-                by_service.entry(dot.labels.value_or_empty(label_name::SERVICE_NAME).to_owned()).or_default().push(dot);
-            }
-            for (service, mut dots) in by_service {
+            let groups =
+                self.read_groups_of_dots(request, &source, HeatmapDotKind::Profile, list_labels_of_visits()).await?;
+            for (service, visits) in list_visits_by_service(groups) {
                 let of_service = all_requests.with_label(label_name::SERVICE_NAME, &service);
+                let dots: Vec<_> = visits.iter().flat_map(|visit| visit.dots.iter().cloned()).collect();
                 let overlap_ms = Box::pin(self.find_overlap_start(request, &of_service, &dots, start_ms)).await?;
-                dots.retain(|dot| dot.key.time.to_ms().0 >= overlap_ms);
-                if !dots.is_empty() {
-                    found.push((source.clone(), service, dots));
+                for mut visit in visits {
+                    visit.dots.retain(|dot| dot.key.time.to_ms().0 >= overlap_ms);
+                    if !visit.dots.is_empty() {
+                        found.push((source.clone(), service.clone(), visit));
+                    }
                 }
             }
         }
-        let sum_of = |dots: &[HeatmapDot]| dots.iter().fold(0_i64, |sum, dot| sum.wrapping_add(dot.value));
-        found.sort_by_key(|(source, _, dots)| {
-            (ProfileCategory::from_profile_types(&source.kind), Reverse(sum_of(dots)))
+        found.sort_by_key(|(source, _, visit)| {
+            (ProfileCategory::from_profile_types(&source.kind), Reverse(visit.sum()))
         });
         if found.len() > PARTS_MAX {
             report.notes.push(QueryResultCaveat::new(
@@ -170,20 +172,21 @@ impl Overviews {
                 format!("The request has samples in {}{mostly}.", format_count_with_noun(services.len(), "service"));
         }
 
-        let mut places = BTreeMap::new();
-        for (source, service, dots) in found.iter().take(PARTS_MAX) {
-            let Some(largest) = dots.iter().max_by_key(|dot| dot.value) else { continue };
+        let mut places = BTreeMap::<(&String, _), _>::new();
+        for (source, service, visit) in found.iter().take(PARTS_MAX) {
+            let Visit { pod, endpoint, matchers, dots } = visit;
             let times = || dots.iter().map(|dot| dot.key.time.to_ms().0);
             let first_ms = times().min().unwrap_or_default();
             let from_ms = (first_ms - MOMENT_MS).max(start_ms.min(first_ms));
             let until_ms = times().max().unwrap_or_default() + MOMENT_MS;
-            let source = source.with_label(label_name::SERVICE_NAME, service).within(from_ms, until_ms);
+            let source = source.with_label(label_name::SERVICE_NAME, service).with_matchers(matchers.clone());
+            let source = source.within(from_ms, until_ms);
             let spans = self.read_dots(request, &source, HeatmapDotKind::Span).await?;
             let span = spans.iter().max_by_key(|dot| dot.value).map(|dot| dot.key);
             if let Some(key) = span.filter(|key| report.trace_id.is_empty() && key.trace_id != [0; 16]) {
                 report.trace_id = hex::encode(key.trace_id);
             }
-            let sum = sum_of(dots);
+            let sum = visit.sum();
             let total = AggregatedProfileValue {
                 sum,
                 value_unit: sample_unit_of(&source.kind.types[0]),
@@ -193,16 +196,10 @@ impl Overviews {
             functions.truncate(FUNCTIONS_MAX);
             let mut to = source.destination();
             to.function = functions.first().map(|first| first.function.clone()).unwrap_or_default();
-            let pod = WellKnownLabelKind::list_label_names(&WellKnownLabelKind::PROCESS_IDENTITY)
-                .find_map(|name| Some((name, largest.labels.get(name)?)));
             report.parts.push(ServiceTraceSummary {
                 title: source.title(),
-                endpoint: ENDPOINT_LABELS
-                    .iter()
-                    .find_map(|name| largest.labels.get(name))
-                    .unwrap_or_default()
-                    .to_owned(),
-                pod: pod.map(|(_, pod)| pod.to_owned()).unwrap_or_default(),
+                endpoint: endpoint.clone().map(|(_, endpoint)| endpoint).unwrap_or_default(),
+                pod: pod.clone().map(|(_, pod)| pod).unwrap_or_default(),
                 span_id: span.map(|key| hex::encode(key.span_id.to_le_bytes())).unwrap_or_default(),
                 first_ms,
                 text: format_aggregated_value(sum as f64, &total.value_unit),
@@ -216,9 +213,13 @@ impl Overviews {
             if let Some((name, pod)) = pod {
                 place.selector = place.selector.with_equal(name, pod);
             }
-            places.entry(service).or_insert(place);
+            let rank = places.keys().filter(|(known, _)| *known == service).count();
+            places.entry((service, pod)).or_insert((rank, place));
         }
-        Ok(places.into_values().collect())
+        // Only the first places are read, so the costliest pod of each service comes before any second one.
+        let mut places: Vec<_> = places.into_values().collect();
+        places.sort_by_key(|(rank, _)| *rank);
+        Ok(places.into_iter().map(|(_, place)| place).collect())
     }
 
     pub(super) async fn read_dots(
@@ -227,17 +228,32 @@ impl Overviews {
         source: &KindProfiles<'_>,
         kind: HeatmapDotKind,
     ) -> Result<Vec<HeatmapDot>, StatusError> {
-        let mut dots = Vec::new();
+        let groups = self.read_groups_of_dots(request, source, kind, Vec::new()).await?;
+        Ok(groups.into_iter().flat_map(|group| group.dots).collect())
+    }
+
+    async fn read_groups_of_dots(
+        &self,
+        request: &Request,
+        source: &KindProfiles<'_>,
+        kind: HeatmapDotKind,
+        group_by: Vec<String>,
+    ) -> Result<Vec<HeatmapDotGroup>, StatusError> {
+        let mut all = Vec::new();
         for selection in source.selections() {
             let query = HeatmapQuery {
                 selection,
                 filter: SampleFilter::default(),
-                kind: kind::Heatmap { group_by: Vec::new(), step_ms: 1, dots: kind, labels: true },
+                kind: kind::Heatmap { group_by: group_by.clone(), step_ms: 1, dots: kind, labels: false },
             };
             let groups: Vec<HeatmapDotGroup> = self.frontend.execute(request, Query::from(query)).await?;
-            dots.extend(groups.into_iter().flat_map(|group| group.dots).filter(|dot| dot.value != 0));
+            all.extend(groups);
         }
-        Ok(dots)
+        for group in &mut all {
+            group.dots.retain(|dot| dot.value != 0);
+        }
+        all.retain(|group| !group.dots.is_empty());
+        Ok(all)
     }
 
     /// Chooses the services in which a traced request may have waited. It is used if no sample has the request's id. Returns all selected
@@ -278,7 +294,11 @@ impl Overviews {
         report: &mut TraceReport,
     ) -> Result<(), StatusError> {
         let (mut sources, missing) = self.list_sources(request, place).await?;
-        report.missing.extend(missing.into_iter().filter(|kind| kind.topic == ProfileCategory::Waiting));
+        for kind in missing.into_iter().filter(|kind| kind.topic == ProfileCategory::Waiting) {
+            if report.missing.iter().all(|known| (&known.service, &known.text) != (&kind.service, &kind.text)) {
+                report.missing.push(kind);
+            }
+        }
         let has_wall = sources.iter().any(|source| source.kind.name == "wall");
         sources.retain(|source| {
             ProfileCategory::from_profile_types(&source.kind) == ProfileCategory::Waiting
