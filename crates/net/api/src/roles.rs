@@ -18,8 +18,8 @@ pub use self::budget::{Budget, CoreConsumer};
 pub use self::derived::{BlockThatMayLoseProfiles, DeletedProfiles, ProfileRemovalListener};
 pub use self::ingester::{
     AppendRequest, FlushedBlock, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterDiscoveryForDeletes,
-    IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, ProfileToAppend, PushRouter, QueryIngesterLocator,
-    StandaloneIngester, UNCONFIRMED_CATALOG_AGE_MAX, WalFlushWatermark,
+    IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, ProfileLineage, ProfileToAppend, PushRouter,
+    QueryIngesterLocator, StandaloneIngester, UNCONFIRMED_CATALOG_AGE_MAX, WalFlushWatermark,
 };
 pub use self::member::ClusterMemberClient;
 pub use self::own_code::OwnCodeRuleStore;

@@ -7,22 +7,17 @@
 //! Every ingest protocol converts these declarations into the series labels `__states__` and `__delta__`, so this module serves all
 //! protocols.
 
-use std::collections::BTreeSet;
+use flamelake_api::roles::ProfileLineage;
+use flamelake_formats::{UNDECLARED_DELTA, are_cumulative_in_go};
+use flamelake_model::{is_gauge_profile_type, label_name};
+use flamelake_pprof::frame::ProfileFrame;
 
-use flamelake_formats::IncomingSeries;
-use flamelake_model::{TenantId, is_gauge_profile_type, label_name};
-
-use crate::error::DiscardReason;
-use crate::metrics::Metrics;
-use crate::refusals::DiscardReport;
+use crate::labels;
+use crate::request::ProfileJob;
 
 /// A client sets the label `__states__` to this value to declare that all values of a profile are measurements at one moment. An example is
 /// the memory in use. Queries average such values over time instead of adding them up.
 pub(crate) const ALL_TYPES: &str = "*";
-
-const CUMULATIVE: &str = "the profile declares cumulative values, but the server does not subtract one profile from the next, so \
-                          sums over time count them repeatedly: send differences, for example with flamelake scrape, with \
-                          ?seconds=, or with several files in one flamelake push";
 
 /// Returns the value of the label `__states__` to store for a profile. This label lists sample types that queries average over time, such
 /// as the memory in use.
@@ -42,27 +37,32 @@ pub(crate) fn declared_states(declared: &str, name: &str, types: &[String]) -> O
     Some(states.map(String::as_str).collect::<Vec<_>>().join(":")).filter(|states| !states.is_empty())
 }
 
-/// Records the services that send cumulative values, for `/api/v1/discarded`. Returns a warning for the client if there is such a service.
-pub(crate) fn report_cumulative(
-    metrics: &Metrics,
-    tenant: &TenantId,
-    series: &[IncomingSeries],
-) -> Option<&'static str> {
-    let cumulative = series.iter().filter(|series| is_cumulative(series));
-    let services: BTreeSet<&str> = cumulative.map(|series| series.label(label_name::SERVICE_NAME)).collect();
-    for service in &services {
-        let note =
-            DiscardReport { reason: DiscardReason::Cumulative, profiles: 0, bytes: 0, service, message: CUMULATIVE };
-        metrics.record_discarded(tenant, note);
+/// Decides whether the ingester must compare a profile with the previous one of its process.
+pub(crate) fn find_lineage(job: &ProfileJob, frame: &ProfileFrame) -> Option<ProfileLineage> {
+    let delta = labels::get(&job.labels, label_name::CONVERT_TO_DELTAS_LABEL);
+    let is_untimed = frame.duration_ns <= 0;
+    let can_be_cumulative = is_untimed || matches!(delta, "true" | UNDECLARED_DELTA);
+    let has_session = job.sent_labels.is_some();
+    if !can_be_cumulative && !has_session {
+        return None;
     }
-    (!services.is_empty()).then_some(CUMULATIVE)
-}
-
-/// Whether a series declares that its values are cumulative, so that each profile includes the earlier ones. Go's godeltaprof library
-/// always sends only the change since its previous profile, so its `__delta__` label is ignored.
-fn is_cumulative(series: &IncomingSeries) -> bool {
-    series.label(label_name::CONVERT_TO_DELTAS_LABEL) == "true"
-        && !series.label(label_name::NAME).starts_with("godeltaprof_")
+    // Go's library godeltaprof always sends differences, whatever the label says.
+    let has_differences = delta == "false" || labels::get(&job.labels, label_name::NAME).starts_with("godeltaprof_");
+    let is_declared = delta == "true" && !has_differences;
+    let kinds: Vec<_> = frame.sample_types.iter().map(|column| frame.strings.get(column.kind)).collect();
+    let looks_cumulative = can_be_cumulative && !has_differences && job.is_pprof && are_cumulative_in_go(&kinds);
+    let may_be_cumulative = is_declared || looks_cumulative;
+    // The rate of an amount depends on the duration that its profile states, so that duration must stay.
+    let is_snapshot_of_session = || {
+        has_session && {
+            let amounts = frame.list_amount_columns().len();
+            amounts == 0 || is_untimed && amounts < kinds.len()
+        }
+    };
+    (may_be_cumulative || is_snapshot_of_session()).then(|| {
+        let sender = labels::hash(job.sent_labels.as_ref().unwrap_or(&job.labels));
+        ProfileLineage { sender, may_be_cumulative, is_declared }
+    })
 }
 
 #[cfg(test)]

@@ -43,8 +43,6 @@ pub enum DiscardReason {
     /// Negative values were treated as 0. The push succeeds. If the profile has positive values too, it is not counted as discarded, and
     /// only a note is recorded for `/api/v1/discarded`.
     NegativeValues,
-    /// The profile declares cumulative values. The push succeeds and is stored as sent, so only a note is recorded for `/api/v1/discarded`.
-    Cumulative,
     /// A source map was uploaded for a JavaScript file in the profile, but it changed no stack frame. The push succeeds, and only a note is
     /// recorded for `/api/v1/discarded`.
     SourceMapUnused,
@@ -90,7 +88,6 @@ impl DiscardReason {
             Self::DroppedBySamplingRules => "dropped_by_sampling_rules",
             Self::PartlyLeftOut => "partly_left_out",
             Self::NegativeValues => "negative_values",
-            Self::Cumulative => "cumulative",
             Self::SourceMapUnused => "source_map_unused",
             Self::SeriesLimit => "series_limit",
             Self::ServiceLimit => "service_limit",
@@ -125,7 +122,6 @@ impl DiscardReason {
             Self::DroppedBySamplingRules => "To keep these profiles, change distributor_sampling.",
             Self::PartlyLeftOut => "Check that the file is complete and has samples.",
             Self::NegativeValues => "Send profiles, not comparisons of profiles.",
-            Self::Cumulative => "Send differences, as flamelake scrape does.",
             Self::SourceMapUnused => "Upload the maps of the build that runs, and use a profiler that records columns.",
             Self::SeriesLimit | Self::ThreadLabels => {
                 "Give labels fewer values, or raise max_global_series_per_tenant."

@@ -122,19 +122,15 @@ impl Distributor {
                 )
             })?;
         let bytes = body.len() as u64;
-        let DecodedRequestBody { series, idle, skipped, mut warnings, .. } =
+        let DecodedRequestBody { series, idle, skipped, warnings, .. } =
             self.decode_body(tenant, source, format, content_type, body, &limits).await?;
         let stored: usize = series.iter().map(|series| series.profiles.len()).sum();
         let mut request = match &split_by {
             Some(outer) => self.split(sender, outer, series, idle).await,
             None => SplitRequest::whole(self.limits.for_tenant(sender.tenant), tenant, series, idle),
         };
-        warnings.extend(self.report_cumulative_parts(&request).map(str::to_owned));
         let is_average = query::declares_average(parts.uri.query().unwrap_or_default());
         for one in request.series_mut() {
-            // The label `__delta__="true"` declares cumulative values, and was needed only to warn the client about them. Remove it, so
-            // that it does not count against the limit on labels.
-            one.labels.retain(|(name, value)| name != label_name::CONVERT_TO_DELTAS_LABEL || value != "true");
             if is_average && one.label(label_name::GAUGE_SAMPLE_TYPES_LABEL).is_empty() {
                 one.labels.push((label_name::GAUGE_SAMPLE_TYPES_LABEL.to_owned(), ALL_TYPES.to_owned()));
             }

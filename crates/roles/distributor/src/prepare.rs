@@ -25,7 +25,7 @@ use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 
 use crate::active_series::{ActiveSeries, Admission, ProfileSeries, THREAD_ROOM_PERCENT};
-use crate::declarations::{ALL_TYPES, declared_states};
+use crate::declarations::{ALL_TYPES, declared_states, find_lineage};
 use crate::error::{DiscardReason, PushError};
 use crate::labels;
 use crate::metrics::Metrics;
@@ -370,8 +370,10 @@ impl<'a> Pipeline<'a> {
             // A relabelling rule can name the profiler too, for an agent that does not name itself.
             let sender = sender.max(SenderKind::from_label_values(|name| labels::get(&group.labels, name)));
             // Remove the hidden labels while the labels are checked, so that they do not count against the label limits.
-            group.labels.retain(|(name, _)| {
-                !matches!(&**name, label_name::MACHINE_PROFILER_LABEL | label_name::GAUGE_SAMPLE_TYPES_LABEL)
+            group.labels.retain(|(name, value)| match &**name {
+                label_name::MACHINE_PROFILER_LABEL | label_name::GAUGE_SAMPLE_TYPES_LABEL => false,
+                label_name::CONVERT_TO_DELTAS_LABEL => value == "false",
+                _ => true,
             });
             if *decision == SamplingDecision::Stripped {
                 set(&mut group.labels, label_name::TOTALS_ONLY_LABEL, Some("true"));
@@ -471,6 +473,7 @@ impl<'a> Pipeline<'a> {
         let to_append = |frame: ProfileFrame| ProfileToAppend {
             encoded: encoded(&frame),
             shard_key,
+            lineage: find_lineage(self.job, &frame),
             // Pass the decoded form along with the encoded profile only if the request has a single profile. The decoded forms of many
             // profiles would take too much memory.
             decoded: self.job.is_alone.then(|| Arc::new(frame)),

@@ -290,6 +290,7 @@ fn jobs(batch: Vec<IncomingSeries>, limits: &Limits) -> Vec<ProfileJob> {
             jobs.push(ProfileJob {
                 series,
                 id,
+                is_pprof: matches!(content, flamelake_formats::ProfileContent::Pprof(_)),
                 content,
                 labels: Arc::clone(&labels),
                 sent_labels: sent_labels.clone(),

@@ -23,6 +23,8 @@ pub(crate) struct ProfileJob {
     /// The client's id for the profile.
     pub(crate) id: String,
     pub(crate) content: ProfileContent,
+    /// Whether the client has sent the profile as pprof.
+    pub(crate) is_pprof: bool,
     /// The series labels, sorted and always including a service name.
     pub(crate) labels: Arc<labels::LabelPairs>,
     /// The labels with the client's original `__session_id__`, if it sent one. The session id distinguishes equal profiles of different

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use bytes::Bytes;
 use flamelake_api::roles::{AppendRequest, ClusterMemberClient, IngesterAppendApi, ProfileToAppend, PushRouter};
 use flamelake_config::ByteSize;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
@@ -63,7 +62,7 @@ type Outcome = Result<(), StatusError>;
 struct PendingFrame {
     /// The position of this encoded profile in the append request.
     at: usize,
-    frame: Bytes,
+    frame: ProfileToAppend,
     candidates: Arc<[ClusterMemberClient<dyn IngesterAppendApi>]>,
     /// The index of the ingester to try first, in the list of candidate ingesters.
     first: usize,
@@ -132,8 +131,9 @@ impl IngesterRouter {
         // name, the tenant's number of ingesters, and the service's number of ingesters.
         let mut known: BTreeMap<(String, usize, usize), Candidates> = BTreeMap::new();
         let mut pending = Vec::with_capacity(frames.len());
-        for (at, ProfileToAppend { encoded: frame, shard_key, .. }) in frames.into_iter().enumerate() {
-            let (service, time_ns) = match ProfileFrame::peek_header(&frame) {
+        for (at, mut frame) in frames.into_iter().enumerate() {
+            frame.decoded = None;
+            let (service, time_ns) = match ProfileFrame::peek_header(&frame.encoded) {
                 Ok(header) => (header.service_name.to_owned(), header.time_ns),
                 Err(error) => {
                     outcomes[at] = Some(Err(StatusError::from_error_with_code(&error)));
@@ -142,7 +142,7 @@ impl IngesterRouter {
             };
             let tenant_shards =
                 tenant_needs.map_or(usize::MAX, |needed| self.members.agree_on_shards(&tenant, None, needed, time_ns));
-            let needed = self.service_rates.shards(&tenant, &service, frame.len() as u64);
+            let needed = self.service_rates.shards(&tenant, &service, frame.encoded.len() as u64);
             let shards = self.members.agree_on_shards(&tenant, Some(&service), needed, time_ns);
             // The service is spread over `shards` ingesters. Look up `INGESTERS_MAX - 1` more, so that even the last of the service's
             // ingesters has enough fallbacks after it in the list.
@@ -154,7 +154,7 @@ impl IngesterRouter {
                         .into(),
                     shards,
                 });
-            let first = candidates.first(shard_key);
+            let first = candidates.first(frame.shard_key);
             pending.push(PendingFrame { at, frame, candidates: Arc::clone(&candidates.members), first, refusals: 0 });
         }
         (pending, outcomes)
@@ -190,7 +190,11 @@ impl IngesterRouter {
 }
 
 /// Sends the frames to one ingester, and retries once each frame whose outcome is unknown. Returns one outcome per frame.
-async fn append_with_retry(api: &dyn IngesterAppendApi, tenant: &TenantId, frames: Vec<Bytes>) -> Vec<Outcome> {
+async fn append_with_retry(
+    api: &dyn IngesterAppendApi,
+    tenant: &TenantId,
+    frames: Vec<ProfileToAppend>,
+) -> Vec<Outcome> {
     let first = append(api, tenant, frames.clone()).await;
     if first.iter().all(|outcome| outcome.as_ref().err().is_none_or(is_definite)) {
         return first;
@@ -207,9 +211,9 @@ async fn append_with_retry(api: &dyn IngesterAppendApi, tenant: &TenantId, frame
     outcomes
 }
 
-async fn append(api: &dyn IngesterAppendApi, tenant: &TenantId, frames: Vec<Bytes>) -> Vec<Outcome> {
+async fn append(api: &dyn IngesterAppendApi, tenant: &TenantId, frames: Vec<ProfileToAppend>) -> Vec<Outcome> {
     let count = frames.len();
-    match api.append(AppendRequest::new(tenant.clone(), frames)).await {
+    match api.append(AppendRequest { tenant: tenant.clone(), frames }).await {
         Ok(outcomes) if outcomes.len() == count => outcomes,
         Ok(_) => vec![
             Err(StatusError::internal(

@@ -39,9 +39,6 @@ pub fn register_push_methods(router: RpcRouter, distributor: Arc<Distributor>, b
                 }
                 let sender = Sender { tenant, permit: context.push_permit.as_ref() };
                 let request = distributor.split(sender, &OuterLabels::OfSeries, series, Vec::new()).await;
-                // Record the services that send cumulative values. Ignore the returned warning for the client, because `PushResponse` has
-                // no field for it, unlike the OTLP response.
-                distributor.report_cumulative_parts(&request);
                 distributor
                     .push_parts(request)
                     .await
@@ -98,13 +95,11 @@ async fn export(
     let request = distributor
         .split(Sender { tenant, permit: context.push_permit.as_ref() }, &OuterLabels::OfSeries, series, idle)
         .await;
-    let warning = distributor.report_cumulative_parts(&request);
     let (refused, cause) = distributor.push_parts(request).await?.into_partial_result()?.unzip();
 
     let rejected = refused.unwrap_or_default() + invalid.iter().map(|resource| resource.profiles).sum::<usize>();
     let causes: Vec<_> = otlp::describe_refused(&invalid).into_iter().chain(cause).collect();
-    // OTLP expresses a warning as a partial success without rejected profiles.
-    let message = if causes.is_empty() { warning.map(str::to_owned) } else { Some(causes.join("; ")) };
+    let message = (!causes.is_empty()).then(|| causes.join("; "));
     let partial_success = message.map(|error_message| OtlpPartialSuccess {
         rejected_profiles: i64::try_from(rejected).unwrap_or(i64::MAX),
         error_message,

@@ -12,7 +12,6 @@ use flamelake_model::{ErrorCode, StatusError, TenantId, label_name};
 use flamelake_rpc::{PushPermit, RpcError, TenantRemovalDetector};
 use futures::future::join_all;
 
-use crate::declarations::report_cumulative;
 use crate::error::{DiscardReason, PushError};
 use crate::labels::{self, LabelPairs};
 use crate::push::PreparedPush;
@@ -200,15 +199,6 @@ impl Distributor {
         if let PushError::Rejected { reason, message } = error {
             self.metrics.record_discarded(sender, DiscardReport { reason: *reason, profiles, bytes, service, message });
         }
-    }
-
-    /// Calls [`report_cumulative`] for each part.
-    pub(crate) fn report_cumulative_parts(&self, request: &SplitRequest) -> Option<&'static str> {
-        let mut warning = None;
-        for (recipient, part) in &request.parts {
-            warning = report_cumulative(&self.metrics, &recipient.tenant, &part.series).or(warning);
-        }
-        warning
     }
 
     /// Stores all parts. Every part is prepared before any is sent, so that they share one write to the ingester's log.

@@ -2,6 +2,7 @@
 //!
 //! - It makes sure that the tenant's catalog directs queries to this ingester. That catalog entry is called a *mark* (see `marks.rs`).
 //! - It reserves memory, and drops the profiles that it has already stored.
+//! - It replaces cumulative values by their increase (see `previous.rs`).
 //! - It writes the other profiles to the write-ahead log, adds them to the rows in memory, and acknowledges the push.
 //!
 //! Another process may close the log permanently, in order to recover its rows. Such a log is called *sealed*.
@@ -19,11 +20,13 @@ use futures::FutureExt as _;
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
-use crate::decoded_frames::DecodedFrames;
-use crate::dedup::{DedupStatus, PushTicket, wait_for_outcome};
+use crate::decoded_frames::{Arrival, DecodedFrames};
+use crate::dedup::{DedupStatus, PushTicket, copy_times, wait_for_outcome};
 use crate::error::IngesterError;
+use crate::head::TenantHead;
 use crate::head::memory::Reservation;
 use crate::marks::{self, MarkGuard};
+use crate::previous::Step;
 use crate::retention::reserve_memory;
 use crate::shared::IngesterState;
 
@@ -49,6 +52,8 @@ struct Batch {
     frames: Vec<Bytes>,
     decoded: DecodedFrames,
     tickets: Vec<PushTicket>,
+    /// What must be undone in the previous profiles of processes if the write fails.
+    steps: Vec<Step>,
     /// The write-ahead log to write to. It is chosen before the write, because the tenant's catalog must first get an entry (`mark`) that
     /// names this log. That entry directs queries to this ingester.
     journal: Result<Arc<Journal>, IngesterError>,
@@ -63,7 +68,8 @@ struct Batch {
 pub(crate) async fn append(shared: &Arc<IngesterState>, request: AppendRequest) -> Result<Vec<Outcome>, StatusError> {
     let AppendRequest { tenant, frames } = &request;
     // The first attempt consumes the request. The copy is cheap, because it shares the encoded bytes.
-    let again = AppendRequest::new(tenant.clone(), frames.iter().map(|frame| frame.encoded.clone()).collect());
+    let copy = |frame: &ProfileToAppend| ProfileToAppend { decoded: None, ..frame.clone() };
+    let again = AppendRequest { tenant: tenant.clone(), frames: frames.iter().map(copy).collect() };
     let AppendResult { outcomes, sealed } = append_once(shared, request).await?;
     let Some(log) = sealed else { return Ok(outcomes) };
     let is_open = tokio::select! {
@@ -109,13 +115,14 @@ async fn append_once(shared: &Arc<IngesterState>, request: AppendRequest) -> Res
         frames: Vec::with_capacity(request.frames.len()),
         decoded: Vec::with_capacity(request.frames.len()),
         tickets: Vec::with_capacity(request.frames.len()),
+        steps: Vec::new(),
         journal,
         mark,
         _reservation: reservation,
     };
     let mut outcomes = Vec::with_capacity(request.frames.len());
     for frame in request.frames {
-        outcomes.push(begin(shared, &mut batch, frame));
+        outcomes.push(begin(shared, &head, &mut batch, frame));
     }
     let span = tracing::trace_span!(target: "flamelake::span", "append", frames = batch.frames.len(), bytes);
     let tenant = batch.tenant.clone();
@@ -174,7 +181,7 @@ enum FrameState {
 
 /// Checks whether an encoded profile (a frame) is a retry, by looking up its id among the recent profile ids. Adds it to the batch if it is
 /// new.
-fn begin(shared: &IngesterState, batch: &mut Batch, frame: ProfileToAppend) -> FrameState {
+fn begin(shared: &IngesterState, head: &TenantHead, batch: &mut Batch, mut frame: ProfileToAppend) -> FrameState {
     let header = match ProfileFrame::peek_header(&frame.encoded) {
         Ok(header) => header,
         Err(source) => {
@@ -182,11 +189,19 @@ fn begin(shared: &IngesterState, batch: &mut Batch, frame: ProfileToAppend) -> F
             return FrameState::Settled(Err(StatusError::from_error_with_code(&error)));
         }
     };
-    match shared.dedup.begin(shared.dedup_key(&batch.tenant, header.service_name, header.id)) {
+    let times = copy_times(header.id, header.time_ns);
+    match shared.dedup.begin(shared.dedup_key(&batch.tenant, header.service_name, header.id), times) {
         DedupStatus::First(ticket) => {
+            let is_new = ticket.is_certainly_new;
+            if !is_new && head.check_for_copy(header.service_name, header.id, times) {
+                ticket.mark_stored(shared.clock.monotonic());
+                shared.metrics.duplicates_total.inc();
+                return FrameState::Settled(Ok(()));
+            }
+            batch.steps.extend(shared.previous.follow(&batch.tenant, &mut frame, shared.clock.monotonic()));
             // Keep the decoded form of the profile. This saves decoding it again when its rows are added to memory after the log write.
             let kept = frame.decoded.and_then(|decoded| shared.decoded_budget.try_keep(decoded, frame.encoded.len()));
-            batch.decoded.push(kept);
+            batch.decoded.push((Arrival { shard_key: frame.shard_key, is_new }, kept));
             batch.frames.push(frame.encoded);
             batch.tickets.push(ticket);
             FrameState::First
@@ -231,6 +246,9 @@ async fn write(shared: &Arc<IngesterState>, batch: Batch) -> (Outcome, Option<St
         let outcome = result.map_err(|error| StatusError::from_error_with_code(&error));
         if outcome.as_ref().is_err_and(|error| error.code == ErrorCode::Unavailable) {
             shared.log_health.suspect();
+        }
+        if outcome.is_err() {
+            shared.previous.undo(batch.steps);
         }
         let now = shared.clock.monotonic();
         for ticket in batch.tickets {

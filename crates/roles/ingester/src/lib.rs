@@ -23,6 +23,7 @@ mod append;
 mod apply;
 mod decoded_frames;
 mod dedup;
+mod previous;
 mod head;
 mod encode;
 mod block_builder;

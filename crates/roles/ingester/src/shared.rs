@@ -29,6 +29,7 @@ use crate::head::memory::MemoryAccount;
 use crate::head::{Head, TenantHead};
 use crate::metrics::Metrics;
 use crate::open_log::OpenLog;
+use crate::previous::PreviousProfiles;
 use crate::small_heads::small_flush_interval;
 
 /// Maximum number of damaged logs that are named in query results. Further ones are only counted.
@@ -36,6 +37,8 @@ const DAMAGED_LOGS_MAX: usize = 100;
 /// The size of the cache of query results is `ingester.head-bytes-max` divided by this number. The cache holds call trees. A service's call
 /// tree needs about a fifth as much memory as its symbol table.
 const RESULTS_SHARE: u64 = 4;
+/// The memory for the previous profiles of processes is `ingester.head-bytes-max` divided by this number.
+const PREVIOUS_PROFILES_SHARE: u64 = 8;
 
 /// The shared state of one ingester. While this ingester recovers or queries the write-ahead log of another ingester, a separate instance
 /// holds the rows of that log.
@@ -44,6 +47,7 @@ pub(crate) struct IngesterState {
     pub(crate) config: IngesterConfig,
     pub(crate) head: Arc<Head>,
     pub(crate) dedup: Arc<DedupWindow>,
+    pub(crate) previous: PreviousProfiles,
     pub(crate) bucket: Bucket,
     pub(crate) catalog: Arc<CatalogStore>,
     pub(crate) symboliser: Option<Symboliser>,
@@ -108,6 +112,7 @@ impl IngesterState {
         ));
         Self {
             dedup: DedupWindow::new(config.dedup_window, config.dedup_ids_max),
+            previous: PreviousProfiles::new((head_bytes_max / PREVIOUS_PROFILES_SHARE) as usize),
             small_flush_interval: small_flush_interval(&config, deps.logs.can_restart_epoch()),
             config,
             head,

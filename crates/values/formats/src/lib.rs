@@ -47,8 +47,9 @@ pub use body::{decode_profile_body, format_declared_by_request};
 pub use detect::{
     FormatDetectionError, UNSUPPORTED_APPLE_INSTRUMENTS_FORMAT_ERROR, detect_unsupported_compressed_profile,
 };
+pub use flamelake_pprof::Counters;
 pub use format::ProfileFileFormat;
-pub use pprof::{infer_name_label, is_average_aggregation};
+pub use pprof::{UNDECLARED_DELTA, are_cumulative_in_go, infer_name_label, is_average_aggregation};
 pub use series::{DecodedRequestBody, IncomingSeries, ProfileContent, RefusedProfiles, UnvalidatedProfile};
 pub use text_type::is_short_profile_type_name;
 pub use unpack::{decompress, is_compressed};
@@ -195,6 +196,11 @@ impl IngestQueryParams {
         for (name, value) in own.iter().chain(more) {
             labels.retain(|(other, _)| other != name);
             labels.push(((*name).to_owned(), (*value).to_owned()));
+        }
+        // The client knows better than the format whether its values are differences.
+        if self.app.labels.get(label_name::CONVERT_TO_DELTAS_LABEL).is_some_and(|delta| delta == "false") {
+            labels.retain(|(name, _)| name != label_name::CONVERT_TO_DELTAS_LABEL);
+            labels.push((label_name::CONVERT_TO_DELTAS_LABEL.to_owned(), "false".to_owned()));
         }
         if !labels.iter().any(|(name, value)| name == label_name::SERVICE_NAME && !value.is_empty()) {
             labels.retain(|(name, _)| name != label_name::SERVICE_NAME);

@@ -17,6 +17,18 @@ use crate::{DecodeLimits, FormatError, IncomingSeries, IngestQueryParams, Profil
 /// The end of the year 1970, in Unix nanoseconds. A profile with an earlier timestamp is treated as having no timestamp.
 const YEAR_1970_NS: i64 = 365 * 24 * 3600 * 1_000_000_000;
 
+/// The value of the label `__delta__` for a profile that may be cumulative, although it has got a duration from its request.
+pub const UNDECLARED_DELTA: &str = "undeclared";
+
+/// Whether these are the sample types of Go's heap, mutex or block profile. Without a duration, such a profile counts from the start of
+/// its process.
+pub fn are_cumulative_in_go(sample_types: &[impl AsRef<str>]) -> bool {
+    let all_among = |known: &[&str]| sample_types.iter().all(|kind| known.contains(&kind.as_ref()));
+    let is_heap = all_among(&["alloc_objects", "alloc_space", "inuse_objects", "inuse_space"])
+        && !all_among(&["inuse_objects", "inuse_space"]);
+    is_heap || sample_types.len() == 2 && all_among(&["contentions", "delay"])
+}
+
 /// The settings for one sample type, from the `sample_type_config` that a client can send with a profile. Its settings for units and
 /// sampling are ignored, because the profile itself states both.
 #[derive(Debug, Default, Deserialize)]
@@ -94,10 +106,17 @@ pub(crate) fn series(
     if parts.duration_ns <= 0 && source.duration_ns() > 0 && !is_cumulative {
         append_field(&mut message, 10, ProtobufFieldValue::Int(source.duration_ns() as u64));
     }
-    let mut declared = vec![
-        (label_name::GAUGE_SAMPLE_TYPES_LABEL, states.as_str()),
-        (label_name::CONVERT_TO_DELTAS_LABEL, if is_cumulative { "true" } else { "" }),
-    ];
+    let kinds: Vec<_> = parts.sample_types.iter().map(|at| repair_text(parts.text(*at))).collect();
+    let looks_cumulative = parts.duration_ns <= 0 && are_cumulative_in_go(&kinds);
+    // The SDKs send differences that look like Go's own profiles. They also send a `sample_type_config`, which says so.
+    let delta = match (types, source.duration_ns() > 0) {
+        _ if is_cumulative => "true",
+        (None, true) if looks_cumulative => UNDECLARED_DELTA,
+        (Some(_), false) if looks_cumulative => "false",
+        _ => "",
+    };
+    let mut declared =
+        vec![(label_name::GAUGE_SAMPLE_TYPES_LABEL, states.as_str()), (label_name::CONVERT_TO_DELTAS_LABEL, delta)];
     declared.retain(|(_, value)| !value.is_empty());
     Ok(Some(source.series(&source.app.app, &name, &declared, ProfileContent::Pprof(message.into()))))
 }

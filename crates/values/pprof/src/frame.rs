@@ -13,6 +13,7 @@
 //! `decode` checks again only the invariants whose violation could make a reader panic: index ranges, UTF-8 and the signs of values.
 
 mod codec;
+mod cumulative;
 mod deltas;
 mod encode;
 mod unchecked;

@@ -30,6 +30,7 @@ mod normalise;
 mod split;
 mod decoder;
 pub mod frame;
+mod counters;
 mod series_labels;
 mod write;
 pub mod repairing_prost;
@@ -41,6 +42,7 @@ mod tables;
 mod append;
 
 pub use append::{ProtobufFieldValue, append_field};
+pub use counters::Counters;
 pub use coverage::ProfileTimeMetadata;
 pub use decoder::{ProfileDecoder, ProfileStats};
 pub use error::{DecodeError, RejectReason};

@@ -1,5 +1,5 @@
 //! Tests how the server interprets pushed values. Empty profiles count as zero, and gauges such as heap size are averaged. Cumulative
-//! values are converted to differences or reported as cumulative. An import keeps rates and averages.
+//! values are converted to differences. An import keeps rates and averages.
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::pushes::push;
@@ -122,7 +122,7 @@ async fn empty_profiles_count_as_zero_and_stay_hidden() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn declarations_make_states_and_warnings() -> anyhow::Result<()> {
+async fn declarations_make_states() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new().high_rate_limits()).await?;
     let client = server.client();
     let start = start();
@@ -138,25 +138,47 @@ async fn declarations_make_states_and_warnings() -> anyhow::Result<()> {
     expect(&client, "open:opened:count::", "pool", 3.0).await?;
     expect(&client, "memory:samples:bytes::", "queue", 5.0).await?;
     ensure!(!listings(&client, start).await?.contains("__states__"));
+    Ok(())
+}
 
-    let answer = post_form(&client, &query("sdk", 0), pool(), &json!({ "opened": { "cumulative": true } })).await?;
-    ensure!(answer.contains("does not subtract"), "{answer}");
-    ensure!(reading(&client, "open:opened:count::", "sdk").await?["measure"] == "sum");
-    let labels = [("__name__", "open"), ("service_name", "agent"), ("__delta__", "true")];
-    push(&client, &push_request(&labels, vec![(pool().gzip(), "")])).await??;
-    let export = json!({
-        "resourceProfiles": [{ "scopeProfiles": [{ "profiles": [{
-            "sampleType": { "typeStrindex": 1, "unitStrindex": 2, "aggregationTemporality": 2 },
-            "samples": [{ "stackIndex": 0, "values": ["5"] }],
-        }] }] }],
-        "dictionary": { "stringTable": ["", "opened", "count"], "stackTable": [{}] },
-    });
-    let (status, answer) = client.json("v1development/profiles", &export).await?;
-    ensure!(status == 200 && answer.to_string().contains("does not subtract"), "{answer}");
-    let discarded = client.get_text("/api/v1/discarded").await?;
-    for service in ["sdk", "agent", "unknown_service"] {
-        ensure!(discarded.contains(&format!(r#""reason":"cumulative","service_name":"{service}""#)), "{discarded}");
+#[tokio::test]
+async fn cumulative_values_count_once_on_every_route() -> anyhow::Result<()> {
+    let server = Server::start(ServerOptions::new().high_rate_limits()).await?;
+    let client = server.client();
+    let start = start();
+    for at in 1..=10 {
+        let time = start + 15 * at;
+        let heap = || ProfileBuilder::heap().time_ns(time * SECOND).add_sample("main;serve", &[at, 100 * at, 1, 64]);
+        let query = |name: &str| format!("name={name}&format=pprof&from={}&until={time}", time - 15);
+        send(&client, "memory push a", [heap()].into_iter()).await?;
+        for path in [format!("/ingest?{}", query("timed")), "/ingest?name=untimed&format=pprof".to_owned()] {
+            ensure!(client.post(&path, &[], heap().gzip()).await?.0 == 200);
+        }
+        for (service, is_cumulative) in [("declared", true), ("differences", false)] {
+            let config = json!({ "alloc_space": { "cumulative": is_cumulative } });
+            let answer = post_form(&client, &query(service), heap(), &config).await?;
+            ensure!(answer.is_empty(), "{answer}");
+        }
+        let export = json!({
+            "resourceProfiles": [{ "scopeProfiles": [{ "profiles": [{
+                "sampleType": { "typeStrindex": 1, "unitStrindex": 2, "aggregationTemporality": 2 },
+                "timeUnixNano": (time * SECOND).to_string(),
+                "samples": [{ "stackIndex": 0, "values": [(100 * at).to_string()] }],
+            }] }] }],
+            "dictionary": { "stringTable": ["", "opened", "count"], "stackTable": [{}] },
+        });
+        let (status, answer) = client.json("v1development/profiles", &export).await?;
+        ensure!(status == 200, "{answer}");
     }
+    for (service, bytes) in
+        [("push", 1000), ("timed", 1000), ("untimed", 1000), ("declared", 1000), ("differences", 5500)]
+    {
+        let total = reading(&client, ALLOC, service).await?;
+        ensure!(total["sum"] == bytes, "{service}: {total}");
+        expect(&client, INUSE, service, 64.0).await?;
+    }
+    let total = reading(&client, "opened", "unknown_service").await?;
+    ensure!(total["sum"] == 1000, "{total}");
     Ok(())
 }
 

@@ -186,7 +186,8 @@ impl PushInput {
                 for warning in warnings::list_warnings(&decode(&plain)?) {
                     print_to_stderr(&format!("warning: {}: {warning}", name(&self.path)));
                 }
-                (Request::Push(self.push.request(&path, &bytes, &plain, parts)?), note)
+                let leaves_subtraction_to_server = parts.is_none() && note.is_some() && !self.push.no_subtract;
+                (Request::Push(self.push.request(&path, &bytes, &plain, parts, leaves_subtraction_to_server)?), note)
             }
             format => (Request::Post(wire::post(&self.push, format, &bytes, plain)?), None),
         };
@@ -477,9 +478,17 @@ impl Push {
         file: &Bytes,
         plain: &Bytes,
         parts: Option<Vec<Profile>>,
+        leaves_subtraction_to_server: bool,
     ) -> anyhow::Result<PushRequest> {
         let profile = decode(plain)?;
-        let labels = self.pprof_labels(path, plain)?;
+        let mut labels = self.pprof_labels(path, plain)?;
+        let looks_cumulative = !counters::cumulative_types(&profile).is_empty();
+        if looks_cumulative
+            && !leaves_subtraction_to_server
+            && self.label(label_name::CONVERT_TO_DELTAS_LABEL).is_none()
+        {
+            labels.push((label_name::CONVERT_TO_DELTAS_LABEL.to_owned(), "false".to_owned()));
+        }
         let encode = |mut profile: Profile| {
             if self.now {
                 profile.time_nanos = SystemClock::shared().unix_nanos();
@@ -652,7 +661,7 @@ mod tests {
             target: Target::default(),
         };
         let file = Bytes::from(Profile { time_nanos: 7, ..of_types(&["cpu"]) }.encode_to_vec());
-        let sent = |now| push(now).request(Path::new("x"), &file, &file, None).unwrap().series.remove(0);
+        let sent = |now| push(now).request(Path::new("x"), &file, &file, None, false).unwrap().series.remove(0);
         assert_eq!(sent(false).samples[0].raw_profile, file);
         let labels = [("service_name", "a"), ("__name__", "process_cpu")];
         assert_eq!(sent(false).labels, push::build_push_series(labels, Vec::new(), Uuid::nil()).labels);
@@ -660,7 +669,7 @@ mod tests {
         assert!(moved.time_nanos > 1_700_000_000_000_000_000);
         assert_eq!(
             push(false)
-                .request(Path::new("x"), &Bytes::new(), &Bytes::from_static(b"\x07text"), None)
+                .request(Path::new("x"), &Bytes::new(), &Bytes::from_static(b"\x07text"), None, false)
                 .unwrap_err()
                 .to_string(),
             "this is not a pprof profile"
@@ -675,7 +684,7 @@ mod tests {
         for (file, expected) in [(&plain, &plain), (&once, &once), (&gzip(&once), &plain)] {
             assert_eq!(decompress(file, 1000).unwrap(), plain);
             let push = Push::for_current_profile(Path::new("x"), "a", Target::default());
-            let request = Push { now: false, ..push }.request(Path::new("x"), file, &plain, None).unwrap();
+            let request = Push { now: false, ..push }.request(Path::new("x"), file, &plain, None, false).unwrap();
             assert_eq!(request.series[0].samples[0].raw_profile, expected);
         }
     }

@@ -24,16 +24,31 @@ pub struct AppendRequest {
     pub frames: Vec<ProfileToAppend>,
 }
 
-/// One normalised profile of one service in an [`AppendRequest`]. If the ingester runs in another process, only the field `encoded` is
-/// sent.
+/// One normalised profile of one service in an [`AppendRequest`]. If the ingester runs in another process, the field `decoded`
+/// is not sent.
 #[derive(Clone, Debug)]
 pub struct ProfileToAppend {
     /// The output of [`ProfileFrame::encode`].
     pub encoded: Bytes,
-    /// Decides which ingester gets this profile if its service is spread over several ingesters.
+    /// Decides which ingester gets this profile if its service is spread over several ingesters. It is 0 if it is unknown. Otherwise all
+    /// copies of a push must have the same key, in every release (docs/design/copies.md#origins).
     pub shard_key: u64,
     /// The profile in decoded form, if available, so that an ingester in the same process need not decode `encoded` again.
     pub decoded: Option<Arc<ProfileFrame>>,
+    /// Set if the ingester must compare the profile with the previous one of its process.
+    pub lineage: Option<ProfileLineage>,
+}
+
+/// Says how a profile depends on the previous one of its process. Either its amounts are cumulative, or it is a snapshot whose duration
+/// only the previous profile can show.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProfileLineage {
+    /// A hash of the labels that the process has sent, including its session id.
+    pub sender: u64,
+    /// Whether the amounts can count from the start of the process.
+    pub may_be_cumulative: bool,
+    /// Whether the client has said that they do.
+    pub is_declared: bool,
 }
 
 impl AppendRequest {
@@ -41,7 +56,7 @@ impl AppendRequest {
     pub fn new(tenant: TenantId, encoded_profiles: Vec<Bytes>) -> Self {
         let frames = encoded_profiles
             .into_iter()
-            .map(|encoded| ProfileToAppend { encoded, shard_key: 0, decoded: None })
+            .map(|encoded| ProfileToAppend { encoded, shard_key: 0, decoded: None, lineage: None })
             .collect();
         Self { tenant, frames }
     }

@@ -1,5 +1,6 @@
 //! Tests where a frame goes when ingesters refuse it, are unreachable, or their responses are lost.
 
+use bytes::Bytes;
 use flamelake_api::roles::{AppendRequest, ClusterMemberClient, IngesterAppendApi, ProfileToAppend, PushRouter};
 use flamelake_config::ByteSize;
 use flamelake_testkit::{FakeClock, ProfileFrameBuilder};
@@ -162,7 +163,9 @@ async fn a_hot_service_is_spread_by_labels_and_a_series_stays_where_it_is() {
     let tenant = TenantId::parse("t").unwrap();
     let send = async |frames: Vec<Bytes>, shard_keys: Vec<u64>| {
         let frames = frames.into_iter().zip(shard_keys);
-        let frames = frames.map(|(encoded, shard_key)| ProfileToAppend { encoded, shard_key, decoded: None }).collect();
+        let frames = frames
+            .map(|(encoded, shard_key)| ProfileToAppend { encoded, shard_key, decoded: None, lineage: None })
+            .collect();
         let outcomes = routed.append(AppendRequest { tenant: tenant.clone(), frames }).await.unwrap();
         assert!(outcomes.iter().all(Result::is_ok), "{outcomes:?}");
     };

@@ -5,7 +5,10 @@ use flamelake_api::QueryAnswerChunkAssembler;
 use flamelake_api::flamelake::ingester::v1;
 use flamelake_api::flamelake::ingester::v1::ingester_service_client::IngesterServiceClient;
 use flamelake_api::flamelake::query::v1::AnswerChunk;
-use flamelake_api::roles::{AppendRequest, IngesterAdminApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi};
+use flamelake_api::roles::{
+    AppendRequest, IngesterAdminApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi, ProfileLineage,
+    ProfileToAppend,
+};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_query_model::query::PartialAnswer;
 use flamelake_rpc::code::error_code_from_grpc_number;
@@ -69,8 +72,14 @@ fn outcome(outcome: v1::Outcome) -> Result<(), StatusError> {
 impl IngesterAppendApi for RemoteIngester {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         let frames = request.frames.len();
+        let to_message = |(frame, profile): (u32, &ProfileToAppend)| {
+            let ProfileLineage { sender, may_be_cumulative, is_declared } = profile.lineage?;
+            Some(v1::Lineage { frame, sender, may_be_cumulative, is_declared })
+        };
+        let lineages = (0..).zip(&request.frames).filter_map(to_message).collect();
+        let shard_keys = request.frames.iter().map(|frame| frame.shard_key).collect();
         let encoded = request.frames.into_iter().map(|frame| frame.encoded).collect();
-        let message = v1::AppendRequest { tenant: request.tenant.to_string(), frames: encoded };
+        let message = v1::AppendRequest { tenant: request.tenant.to_string(), frames: encoded, lineages, shard_keys };
         let request = peer::build_peer_request(message, self.peers.config().append_timeout);
         let answer = self.client()?.append(request).await.map_err(|status| {
             let error = self.error(&status);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use flamelake_api::flamelake::ingester::v1;
 use flamelake_api::flamelake::ingester::v1::ingester_service_server::{IngesterService, IngesterServiceServer};
 use flamelake_api::flamelake::query::v1::AnswerChunk;
-use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery};
+use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery, ProfileLineage};
 use flamelake_api::{encode_answer_as_chunks, parse_tenant_id};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::code::to_grpc_status;
@@ -49,7 +49,16 @@ fn parse_tenant(text: &str) -> Result<TenantId, Status> {
 impl IngesterService for IngesterRpcHandler {
     async fn append(&self, request: Request<v1::AppendRequest>) -> Result<Response<v1::AppendResponse>, Status> {
         let peer::PeerRequest { message: request, timeout } = peer::unpack_peer_request(request)?;
-        let request = AppendRequest::new(parse_tenant(&request.tenant)?, request.frames);
+        let v1::AppendRequest { tenant, frames, lineages, shard_keys } = request;
+        let mut request = AppendRequest::new(parse_tenant(&tenant)?, frames);
+        for (profile, shard_key) in request.frames.iter_mut().zip(shard_keys) {
+            profile.shard_key = shard_key;
+        }
+        for v1::Lineage { frame, sender, may_be_cumulative, is_declared } in lineages {
+            if let Some(profile) = request.frames.get_mut(frame as usize) {
+                profile.lineage = Some(ProfileLineage { sender, may_be_cumulative, is_declared });
+            }
+        }
         let outcomes = peer::with_deadline(timeout, self.ingester.append(request)).await?;
         Ok(Response::new(v1::AppendResponse { outcomes: outcomes.into_iter().map(outcome).collect() }))
     }

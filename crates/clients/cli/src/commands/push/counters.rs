@@ -4,19 +4,12 @@ use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use flamelake_api::google::v1::{Function, Location, Profile};
+use flamelake_formats::Counters;
 
 /// The sample types of Go's heap profiles (first entry) and of its mutex and block profiles (second entry). The number says how many of the
 /// types, counted from the start, are cumulative. For example, 2 covers `alloc_objects` and `alloc_space`.
 const SHAPES: [(&[&str], usize); 2] =
     [(&["alloc_objects", "alloc_space", "inuse_objects", "inuse_space"], 2), (&["contentions", "delay"], 2)];
-
-/// The cumulative values of one profile. The key is a hash of a sample's stack and labels.
-#[derive(Debug, Default)]
-pub(crate) struct Counters {
-    sums: HashMap<u64, Vec<i64>>,
-    /// The sampling period of the profile. Profiles with different periods cannot be subtracted from each other.
-    pub(crate) period: i64,
-}
 
 /// Returns the names of a profile's cumulative sample types, which always come first. A profile with a duration has
 /// none, because Go sets the duration only on delta profiles, as with `?seconds=`.
@@ -26,79 +19,24 @@ pub(crate) fn cumulative_types(profile: &Profile) -> &'static [&'static str] {
     shape.map_or(&[], |(shape, cumulative)| &shape[..*cumulative])
 }
 
-impl Counters {
-    pub(crate) fn from_profile(profile: &Profile) -> Self {
-        let columns = cumulative_types(profile).len();
-        let mut counters = Self { period: profile.period, ..Self::default() };
-        for (key, sample) in sample_keys(profile).into_iter().zip(&profile.sample) {
-            let sums = counters.sums.entry(key).or_insert_with(|| vec![0; columns]);
-            for (sum, value) in sums.iter_mut().zip(&sample.value) {
-                *sum = sum.saturating_add((*value).max(0));
-            }
-        }
-        counters
+/// Reads the cumulative values of a profile.
+pub(crate) fn read_counters(profile: &Profile) -> Counters {
+    let columns = cumulative_types(profile).len();
+    let mut counters = Counters::default();
+    for (key, sample) in sample_keys(profile).into_iter().zip(&profile.sample) {
+        counters.add(key, sample.value.get(..columns).unwrap_or_default());
     }
+    counters
+}
 
-    /// The sum of all cumulative values. It grows while the profiled process runs, apart from small errors in Go's estimates.
-    pub(crate) fn total(&self) -> i64 {
-        self.sums.values().flatten().fold(0, |total, value| total.saturating_add(*value))
+/// Subtracts the `earlier` counters from the cumulative values of `profile`. Returns a profile that holds only the increase.
+pub(crate) fn subtract(mut earlier: Counters, profile: &Profile) -> Profile {
+    let mut increase = keep_columns(profile, 0..cumulative_types(profile).len());
+    for (key, sample) in sample_keys(profile).into_iter().zip(&mut increase.sample) {
+        earlier.subtract_from(key, &mut sample.value);
     }
-
-    /// Whether these counters can come from the same process as `earlier`, because no value has fallen and nearly all stacks are still
-    /// there.
-    pub(crate) fn continues(&self, earlier: &Self) -> bool {
-        self.keeps_stacks_of(earlier) && self.pair_with(earlier).all(|(_, before, now)| now >= before)
-    }
-
-    /// Like [`Self::continues`], but tolerates decreases of up to 1 % of each total. Go estimates its values, so they
-    /// can fall slightly.
-    pub(crate) fn nearly_continues(&self, earlier: &Self) -> bool {
-        let mut slack = [0.0; 2];
-        for (column, before, now) in self.pair_with(earlier) {
-            slack[column] += before as f64 / 100.0 - (before - now).max(0) as f64;
-        }
-        self.keeps_stacks_of(earlier) && slack.iter().all(|slack| *slack >= 0.0)
-    }
-
-    /// Yields `(column, earlier value, current value)` for each stack that is in both sets of counters.
-    fn pair_with<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = (usize, i64, i64)> + 'a {
-        let both = earlier.sums.iter().filter_map(|(key, before)| Some(before.iter().zip(self.sums.get(key)?)));
-        both.flat_map(|values| values.enumerate().map(|(column, (before, now))| (column, *before, *now)))
-    }
-
-    /// Whether this profile still has nearly all stacks of `earlier`. That means 90 % of the stacks, or stacks that make up 99 % of each
-    /// cumulative value.
-    ///
-    /// A running process can drop a few stacks from its profile. If that were mistaken for a restart, everything since the start of the
-    /// process would be counted again.
-    fn keeps_stacks_of(&self, earlier: &Self) -> bool {
-        let used = || earlier.sums.iter().filter(|(_, values)| values.iter().any(|value| *value > 0));
-        let gone = || used().filter(|(key, _)| !self.sums.contains_key(*key));
-        let is_light = |column: usize| {
-            let value = |(_, values): (&u64, &Vec<i64>)| values[column] as f64;
-            gone().map(value).sum::<f64>() * 100.0 <= used().map(value).sum::<f64>()
-        };
-        gone().count() * 10 <= used().count() || (0..2).all(is_light)
-    }
-
-    pub(crate) fn clear(&mut self) {
-        self.sums.clear();
-    }
-
-    /// Subtracts these earlier counters from the cumulative values of `profile`. Returns a profile that holds only the increase.
-    pub(crate) fn subtract_from(mut self, profile: &Profile) -> Profile {
-        let mut increase = keep_columns(profile, 0..cumulative_types(profile).len());
-        for (key, sample) in sample_keys(profile).into_iter().zip(&mut increase.sample) {
-            // Several samples can have the same stack and labels, but the earlier profile has only one total for all of them. Subtract that
-            // total from these samples in turn until nothing is left of it.
-            for (value, left) in sample.value.iter_mut().zip(self.sums.get_mut(&key).into_iter().flatten()) {
-                let part = (*left).min(*value).max(0);
-                (*value, *left) = (*value - part, *left - part);
-            }
-        }
-        increase.sample.retain(|sample| sample.value.iter().any(|value| *value != 0));
-        increase
-    }
+    increase.sample.retain(|sample| sample.value.iter().any(|value| *value != 0));
+    increase
 }
 
 /// Whether a heap profile is evidently the difference between two profiles. The sign is a stack with memory in use but no allocations,
@@ -181,9 +119,9 @@ mod tests {
             ("main;serve", [2, 20, 0, 0]),
             ("main;start", [5, 500, 0, 0]),
         ]);
-        assert!(Counters::from_profile(&after).continues(&Counters::from_profile(&before)));
-        assert!(!Counters::from_profile(&before).continues(&Counters::from_profile(&after)));
-        assert_eq!(values(&Counters::from_profile(&before).subtract_from(&after)), [[1, 7], [1, 10]]);
+        assert!(read_counters(&after).continues(&read_counters(&before)));
+        assert!(!read_counters(&before).continues(&read_counters(&after)));
+        assert_eq!(values(&subtract(read_counters(&before), &after)), [[1, 7], [1, 10]]);
         assert_eq!(values(&states(&after).unwrap()), [[1, 7], [2, 20], [0, 0], [0, 0]]);
     }
 
@@ -191,7 +129,7 @@ mod tests {
     fn a_stack_that_vanishes_is_no_restart_unless_much_is_gone() {
         let names: Vec<_> = (0..50).map(|stack| format!("lock{stack}")).collect();
         let counters = |stacks: usize, bytes| {
-            Counters::from_profile(&heap(
+            read_counters(&heap(
                 &names[..stacks].iter().map(|name| (name.as_str(), [1, bytes, 0, 0])).collect::<Vec<_>>(),
             ))
         };

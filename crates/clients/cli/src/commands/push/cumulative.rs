@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flamelake_api::google::v1::Profile;
+use flamelake_formats::Counters;
 
-use super::counters::{Counters, cumulative_types, states};
+use super::counters::{cumulative_types, read_counters, states, subtract};
 
 /// Maximum number of processes with equal labels to track while files are matched to processes. This limits memory use, because each keeps
 /// its latest counters.
@@ -44,7 +45,7 @@ pub(super) fn plan(
         };
         // Sort the files by their timestamps. Files without a timestamp are sorted by the sum of their cumulative values, which grows over
         // time.
-        let order = (profile.time_nanos, Counters::from_profile(&profile).total(), file);
+        let order = (profile.time_nanos, read_counters(&profile).total(), file);
         series.entry((key, cumulative_types(&profile), profile.period)).or_default().push(order);
     }
     let mut treatments = vec![None; files];
@@ -55,7 +56,7 @@ pub(super) fn plan(
     for (mut order, has_other_rates) in series.into_values().zip(has_other_rates) {
         order.sort_unstable();
         let order: Vec<usize> = order.into_iter().map(|(_, _, file)| file).collect();
-        let counters = order.iter().map(|file| load(*file).map(|(_, profile)| Counters::from_profile(&profile)));
+        let counters = order.iter().map(|file| load(*file).map(|(_, profile)| read_counters(&profile)));
         let previous = find_predecessors(counters.map(Option::unwrap_or_default));
         for (at, file) in order.iter().enumerate() {
             treatments[*file] = Some(if has_other_rates && at == 0 {
@@ -115,11 +116,10 @@ impl CumulativeHandling {
             return None;
         }
         let increase = earlier.map(|earlier| {
-            let counters =
-                if matches!(self, Self::Increase(_)) { Counters::from_profile(earlier) } else { Counters::default() };
+            let counters = if matches!(self, Self::Increase(_)) { read_counters(earlier) } else { Counters::default() };
             let duration_nanos = time_between(earlier, profile);
             let time_nanos = profile.time_nanos - duration_nanos;
-            Profile { time_nanos, duration_nanos, ..counters.subtract_from(profile) }
+            Profile { time_nanos, duration_nanos, ..subtract(counters, profile) }
         });
         Some(states(profile).into_iter().chain(increase).collect())
     }
@@ -134,8 +134,8 @@ impl CumulativeHandling {
         });
         match self {
             Self::Whole => format!(
-                "{types} are cumulative since the start of the process, so do not add them up over time: push several files of \
-                 the process in one command, or fetch the profile with ?seconds=30"
+                "{types} are cumulative since the start of the process, so they count in full unless the server has just received \
+                 an earlier profile of it: push several files of the process in one command, or fetch the profile with ?seconds=30"
             ),
             Self::Baseline => format!("{types} are cumulative: they are subtracted from the next file, and not stored"),
             Self::Increase(_) => format!("{types} are cumulative: only their increase {since} is stored"),

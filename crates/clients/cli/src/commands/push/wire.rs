@@ -112,6 +112,9 @@ fn ingest_path(push: &Push, format: ProfileFileFormat) -> anyhow::Result<String>
         }
         labels.push(format!("{label}={}", quote_label_value(value)));
     }
+    if push.no_subtract && matches!(format, ProfileFileFormat::GoText | ProfileFileFormat::Jemalloc) {
+        labels.push("__delta__=false".to_owned());
+    }
     let name = format!("{name}{{{}}}", labels.join(","));
     let mut query = Serializer::new(String::new());
     query.append_pair("name", &name).append_pair("format", format.name());

@@ -6,12 +6,21 @@
 //! new values are stored in full.
 
 use flamelake_api::google::v1::Profile;
+use flamelake_formats::Counters;
 
-use crate::commands::push::counters::{Counters, cumulative_types, states};
+use crate::commands::push::counters::{cumulative_types, read_counters, states, subtract};
 
-/// The counters and the timestamp (Unix nanoseconds) of the previous profile of one kind.
+/// The previous profile of one kind.
 #[derive(Debug, Default)]
-pub(super) struct History(Option<(Counters, i64)>);
+pub(super) struct History(Option<Previous>);
+
+#[derive(Debug)]
+struct Previous {
+    counters: Counters,
+    time_ns: i64,
+    /// The sampling period. Profiles with different periods cannot be subtracted from each other.
+    period: i64,
+}
 
 /// The result of processing one scraped profile: the profiles to push, and whether the profiled program has restarted.
 #[derive(Debug, Default)]
@@ -24,8 +33,8 @@ impl History {
     /// Sets the remembered counters to 0, so that nothing is subtracted from the next profile. This is for endpoints that already return
     /// only the increase since the previous request.
     pub(super) fn reset_counters(&mut self) {
-        if let Some((counters, _)) = &mut self.0 {
-            counters.clear();
+        if let Some(previous) = &mut self.0 {
+            previous.counters = Counters::default();
         }
     }
 
@@ -38,10 +47,11 @@ impl History {
         if cumulative_types(&profile).is_empty() {
             return Step { profiles: vec![profile], is_restart: false };
         }
-        let counters = Counters::from_profile(&profile);
+        let counters = read_counters(&profile);
         let now_ns = profile.time_nanos;
         let mut step = Step { profiles: states(&profile).into_iter().collect(), is_restart: false };
-        if let Some((earlier, earlier_ns)) = self.0.take().filter(|(earlier, _)| earlier.period == counters.period) {
+        let previous = self.0.take().filter(|previous| previous.period == profile.period);
+        if let Some(Previous { counters: earlier, time_ns: earlier_ns, .. }) = previous {
             step.is_restart =
                 !counters.continues(&earlier) && (down_ns > earlier_ns || !counters.nearly_continues(&earlier));
             let (earlier, from_ns) =
@@ -53,11 +63,11 @@ impl History {
                 step.profiles.push(Profile {
                     time_nanos: now_ns - duration_nanos,
                     duration_nanos,
-                    ..earlier.subtract_from(&profile)
+                    ..subtract(earlier, &profile)
                 });
             }
         }
-        self.0 = Some((counters, now_ns));
+        self.0 = Some(Previous { counters, time_ns: now_ns, period: profile.period });
         step
     }
 }
