@@ -12,6 +12,7 @@ mod last_hour;
 mod moment;
 mod machines;
 mod money;
+mod processes;
 mod readings;
 mod recorded_answers;
 pub(crate) mod shards;

@@ -163,7 +163,16 @@ impl FindingsService {
         let limits = self.deps.limits.for_tenant(tenant);
         let prometheus = self.prometheus.clone();
         let http = self.http.clone();
-        ProfileReader { prometheus, http, querier, tenant: tenant.clone(), limits, urgency, now_ms: self.now_ms() }
+        ProfileReader {
+            prometheus,
+            http,
+            querier,
+            tenant: tenant.clone(),
+            limits,
+            urgency,
+            now_ms: self.now_ms(),
+            measured_twice: Arc::default(),
+        }
     }
 
     pub(crate) fn prices(&self, tenant: &TenantId) -> Prices {

@@ -9,8 +9,10 @@ mod rates;
 mod states;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use async_trait::async_trait;
+use flamelake_model::process::ProcessFilter;
 use flamelake_model::{HOUR_MS, Labels, ProfileType, StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_promql::{
     AmountOrState, LabelsToKeep, PointRepresentation, SampleLoadRequest, SeriesSource, SeriesWithSamples,
@@ -118,8 +120,7 @@ impl<'a> ProfileSource<'a> {
                     Box::pin(self.rates(&selected, &kind, load)).await?
                 }
                 (Ok(kind), AmountOrState::Amount) if load.usage.demand.is_some() => {
-                    self.check_increase(&selected, &kind, load).await?;
-                    self.load_metric(&selected, load).await?
+                    Box::pin(self.increases(&selected, &kind, load)).await?
                 }
                 _ => self.load_metric(&selected, load).await?,
             };
@@ -139,9 +140,19 @@ impl<'a> ProfileSource<'a> {
         selected: &SelectedMetric,
         load: &SampleLoadRequest,
     ) -> Result<Vec<SeriesWithSamples>, StatusError> {
+        self.load_processes(selected, load, None).await
+    }
+
+    /// Like [`Self::load_metric`], but only for the pushes that pass the filter `processes`.
+    async fn load_processes(
+        &self,
+        selected: &SelectedMetric,
+        load: &SampleLoadRequest,
+        processes: Option<Arc<ProcessFilter>>,
+    ) -> Result<Vec<SeriesWithSamples>, StatusError> {
         let Some(selection) = self.selection(selected, load) else { return Ok(Default::default()) };
         let names = self.group_by(selected.metric, load, &selection, BTreeSet::new()).await?;
-        self.read(selected, load, selection, &names).await
+        self.read(selected, load, selection, processes, &names).await
     }
 
     /// Reads one value per series and time bucket. The first point is dropped, because it only covers the time before the requested range.
@@ -151,14 +162,16 @@ impl<'a> ProfileSource<'a> {
         selected: &SelectedMetric,
         load: &SampleLoadRequest,
         selection: Selection,
+        processes: Option<Arc<ProcessFilter>>,
         names: &[(String, String)],
     ) -> Result<Vec<SeriesWithSamples>, StatusError> {
+        let filter = SampleFilter { processes, ..SampleFilter::default() };
         if selected.metric.has_function() {
-            return self.functions(selected, load, selection, names).await;
+            return self.functions(selected, load, selection, filter, names).await;
         }
         let query = TimeSeriesQuery {
             selection,
-            filter: SampleFilter::default(),
+            filter,
             kind: kind::TimeSeries {
                 group_by: names.iter().map(|(stored, _)| stored.clone()).collect(),
                 step_ms: load.bucket_ms,

@@ -4,17 +4,20 @@
 use std::collections::BTreeSet;
 
 use flamelake_model::process::SampleLabelNamesByService;
-use flamelake_model::selector::Selector;
+use flamelake_model::selector::{MatchOp, Selector};
 use flamelake_model::sender::SenderKind;
 use flamelake_model::{DAY_MS, ErrorCode, ProfileId, StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_query_model::coverage::Coverage;
 use flamelake_query_model::query::{Query, SampleFilter, Selection, kind};
-use flamelake_readings::reading::{MachineUptime, ProfileAggregationParams, ProfileAggregator, TimeSteps};
+use flamelake_readings::reading::{
+    MachineUptime, ProfileAggregationParams, ProfileAggregator, TimeSteps, list_pooled_services_with_two_profilers,
+};
 use flamelake_rpc::large_answers::run_blocking;
 
 use crate::QueryFrontend;
 use crate::hourly_sums::reads_hourly_sums;
 use crate::request::Request;
+use crate::selection::restrict_to_services;
 
 /// The maximum number of rounds of coverage queries. Each round can discover more sample labels, which are labels that differ between the
 /// samples of one push. Two or three rounds usually find all of them.
@@ -74,7 +77,7 @@ impl QueryFrontend {
         let mut cell_ms = steps.push_summary_resolution_ms();
         let mut sample_labels = request.senders.as_ref().map(|it| it.sample_labels.clone()).unwrap_or_default();
         let parts = loop {
-            match self.fetch_coverage(request, input, cell_ms, &mut sample_labels).await {
+            match Box::pin(self.fetch_comparable_coverage(request, input, cell_ms, &mut sample_labels)).await {
                 Ok(parts) => break parts,
                 Err(error) if error.code != ErrorCode::ResourceExhausted => return Err(error),
                 // The answer was too large. The query asked for time buckets that are shorter than one step of the chart. Retry with one
@@ -95,6 +98,36 @@ impl QueryFrontend {
         let group_by = input.group_by.clone();
         let scope = ProfileAggregationParams { profile_type, steps, group_by, sample_labels, machines };
         run_blocking(move || ProfileAggregator::new(parts, scope)).await
+    }
+
+    /// Like [`Self::fetch_coverage`], but without pools in the services that have two profilers. Their processes must be compared.
+    async fn fetch_comparable_coverage(
+        &self,
+        request: &Request,
+        input: &CoverageInput,
+        cell_ms: i64,
+        sample_labels: &mut SampleLabelNamesByService,
+    ) -> Result<Vec<Coverage>, StatusError> {
+        let mut parts = self.fetch_coverage(request, input, cell_ms, sample_labels).await?;
+        if !input.may_pool {
+            return Ok(parts);
+        }
+        let services = list_pooled_services_with_two_profilers(&parts);
+        if services.is_empty() {
+            return Ok(parts);
+        }
+        let names: Vec<_> = services.iter().collect();
+        let selections = input.selections.iter().map(|all| restrict_to_services(all, MatchOp::Matches, &names));
+        let unpooled =
+            CoverageInput { selections: selections.collect::<Result<_, _>>()?, may_pool: false, ..input.clone() };
+        for (part, exact) in
+            parts.iter_mut().zip(self.fetch_coverage(request, &unpooled, cell_ms, sample_labels).await?)
+        {
+            part.processes
+                .retain(|process| !services.contains(process.labels.value_or_empty(label_name::SERVICE_NAME)));
+            part.merge(exact);
+        }
+        Ok(parts)
     }
 
     /// Finds out since when the profilers of machines have run. Returns `None` if `parts` have no profiles from them.

@@ -6,6 +6,8 @@
 //!
 //! - `periods` decides how much time each push represents, and derives a weight from that.
 //! - `steady` tells a process that keeps dying from one that is profiled seldom on purpose.
+//! - `workers` tells apart the processes that push snapshots with the same labels.
+//! - `duplicates` counts a process once if two profilers measure it.
 //! - `machine` decides by which time the sums from a profiler of a whole machine are divided. They need no weights.
 //! - `pools` finds out how long the processes ran that such a profiler has sampled, if they are added up already.
 //! - `series` spreads the values over the time steps of a chart.
@@ -14,6 +16,7 @@
 
 mod periods;
 mod steady;
+mod workers;
 mod machine;
 mod pools;
 mod tally;
@@ -30,7 +33,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::OnceLock;
 
 use flamelake_model::process::{
-    POOL_WEIGHT_LABEL_MULTIPLIER, POOLED_PROCESSES_WEIGHT_LABEL, SampleLabelNamesByService,
+    POOL_WEIGHT_LABEL_MULTIPLIER, POOLED_PROCESSES_WEIGHT_LABEL, ProcessFilter, PushTimeRangesMs,
+    SampleLabelNamesByService, fingerprint_process,
 };
 use flamelake_model::sender::SenderKind;
 use flamelake_model::{Labels, ProfileType, is_gauge_profile_type, label_name};
@@ -40,7 +44,8 @@ use serde::{Deserialize, Serialize};
 
 pub use self::cpu_caveats::note_cpu_time_from_wall_clock;
 use self::cpu_caveats::note_implausible_cpu_time;
-use self::duplicates::duplicates_note;
+use self::duplicates::Duplicates;
+pub use self::duplicates::list_pooled_services_with_two_profilers;
 pub use self::hourly::{HourlyProfileSum, HourlyProfileSumPlan};
 pub use self::machine::MachineUptime;
 use self::machine::find_sampled_time;
@@ -54,6 +59,7 @@ use self::tally::{GroupTally, ProcessTally};
 pub use self::weight_groups::ProfileWeightGroup;
 use self::weight_groups::weigh_snapshots;
 pub use self::windows::{RateWindows, TimeBucketWeights, TimedValue};
+pub use self::workers::WorkerSnapshots;
 use crate::amount::{format_aggregated_value, format_duration};
 use crate::money::YearlyCost;
 use crate::percent::format_percent;
@@ -121,7 +127,7 @@ pub struct AggregatedProfileValue {
 #[schemars(rename = "Note")]
 pub struct QueryResultCaveat {
     /// A machine-readable code: `partial_coverage`, `no_duration`, `range_cut`, `rows_left_out`, `data_left_out`,
-    /// `other_types`, `sampled`, `two_profilers`, `stacks_left_out`, `estimated_stacks`, `short_profiles`,
+    /// `other_types`, `sampled`, `one_of_two_profilers`, `two_profilers`, `stacks_left_out`, `estimated_stacks`, `short_profiles`,
     /// `several_versions` and others.
     pub kind: String,
     /// The caveat in one or two sentences.
@@ -163,6 +169,8 @@ pub struct ProcessPushHistory {
     snapshot_weight: f64,
     /// The fraction of the process's profiles that was stored, from 0 to 1. Sampling rules dropped the rest during ingestion.
     pub kept_share: f64,
+    /// The times of the pushes that count, if others are left out because a second profiler has measured the process.
+    counted_pushes: Option<PushTimeRangesMs>,
     /// It is filled in when the periods are final.
     tally: ProcessTally,
 }
@@ -183,7 +191,10 @@ impl ProcessPushHistory {
     fn running_ms(&self) -> f64 {
         let pushing_ms = self.tally.process_ms;
         match (self.sender, self.lifetime()) {
-            (SenderKind::Machine, Some((from_ms, until_ms))) => pushing_ms.max((until_ms - from_ms) as f64),
+            (SenderKind::Machine, Some(lifetime)) => {
+                let counted = self.list_counted_ranges(lifetime);
+                pushing_ms.max(counted.map(|(from_ms, until_ms)| (until_ms - from_ms) as f64).sum())
+            }
             _ => pushing_ms,
         }
     }
@@ -243,6 +254,7 @@ pub struct ProfileAggregator {
     /// Number of profile types that were read.
     parts: usize,
     processes: Vec<ProcessPushHistory>,
+    duplicates: Duplicates,
     /// The time spans that the selected profiles cover, as start and end in Unix milliseconds. To get a rate, a sum is divided by the total
     /// length of these spans.
     spans: Vec<(i64, i64)>,
@@ -300,6 +312,7 @@ impl ProfileAggregator {
                     members: process.members,
                     snapshot_weight: 1.0,
                     kept_share,
+                    counted_pushes: None,
                     tally: ProcessTally::default(),
                 }
             }));
@@ -307,6 +320,7 @@ impl ProfileAggregator {
         if are_states {
             weigh_snapshots(&mut processes);
         }
+        let duplicates = if are_states { Duplicates::default() } else { Duplicates::leave_out(&mut processes) };
         let of_machines = processes.iter().filter(|process| process.sender == SenderKind::Machine);
         let sampled_time = find_sampled_time(of_machines, steps.range(), machines);
         let others = processes.iter_mut().filter(|process| process.sender == SenderKind::Process);
@@ -322,6 +336,7 @@ impl ProfileAggregator {
             sample_labels,
             parts: part_count,
             processes,
+            duplicates,
             spans,
             sampled_time,
             covered_ms_by_step: OnceLock::new(),
@@ -403,6 +418,17 @@ impl ProfileAggregator {
         &self.processes
     }
 
+    /// Returns the filter with which a query of samples counts each process once. `None` if no process has two profilers.
+    pub fn filter_out_duplicates(&self) -> Option<ProcessFilter> {
+        let counted = |process: &ProcessPushHistory| {
+            (fingerprint_process(&process.labels), process.list_counted_ranges((i64::MIN, i64::MAX)).collect())
+        };
+        (!self.duplicates.parts.is_empty()).then(|| ProcessFilter {
+            sample_labels: self.sample_labels.clone(),
+            ranges: self.processes.iter().map(counted).collect(),
+        })
+    }
+
     /// Whether there are profiles, and profilers of machines have sent all of them.
     pub fn is_from_machines(&self) -> bool {
         self.sampled_time.is_some() && self.processes.iter().all(|process| process.sender == SenderKind::Machine)
@@ -452,9 +478,10 @@ impl ProfileAggregator {
         }
         if self.measure == AggregationMethod::Rate {
             notes.extend(sampling_note(&self.processes).or_else(|| self.note_short_profiles()));
-            notes.extend((self.rate_unit == "cores").then(|| duplicates_note(&self.processes)).flatten());
         }
+        notes.extend(self.duplicates.note_left_out());
         if self.rate_unit == "cores" {
+            notes.extend(self.duplicates.note_doubt());
             notes.extend(note_implausible_cpu_time(&self.processes, self.rate_scale));
         }
         notes

@@ -23,6 +23,7 @@ impl ProfileSource<'_> {
         selected: &SelectedMetric,
         load: &SampleLoadRequest,
         selection: Selection,
+        filter: SampleFilter,
         names: &[(String, String)],
     ) -> Result<Vec<SeriesWithSamples>, StatusError> {
         let first = selection.range.start();
@@ -34,7 +35,7 @@ impl ProfileSource<'_> {
         };
         let query = FunctionSeriesQuery {
             selection,
-            filter: SampleFilter::default(),
+            filter,
             kind: kind::FunctionSeries {
                 functions: function_match(&selected.function)?,
                 group_by: names.iter().map(|(stored, _)| stored.clone()).collect(),

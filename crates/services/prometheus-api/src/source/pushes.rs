@@ -1,8 +1,9 @@
 //! Reads which processes sent the series of one metric and profile type, and when they pushed profiles.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use flamelake_model::process::SampleLabelNamesByService;
+use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, LabelsBuilder, ProfileType, StatusError, TimeRange, label_name};
 use flamelake_query_frontend::coverage::CoverageInput;
@@ -21,6 +22,8 @@ pub(super) struct Pushes {
     /// The processes with their push times. Empty if there are no profiles.
     pub(super) processes: Vec<ProcessPushHistory>,
     pub(super) sample_labels: SampleLabelNamesByService,
+    /// Selects the pushes of `processes`, if others are left out because a second profiler has measured the same process.
+    pub(super) counted: Option<Arc<ProcessFilter>>,
 }
 
 impl ProfileSource<'_> {
@@ -39,6 +42,7 @@ impl ProfileSource<'_> {
             profile_type: profile_type.to_string(),
             processes: readings.profiled_processes().to_vec(),
             sample_labels: readings.per_sample_label_names().clone(),
+            counted: readings.filter_out_duplicates().map(Arc::new),
         })
     }
 

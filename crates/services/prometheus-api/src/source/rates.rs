@@ -109,15 +109,17 @@ impl ProfileSource<'_> {
         self.load_metric(selected, load).await
     }
 
-    /// Adds a warning if `increase` underestimates the real usage because the profiles have gaps between them. It checks only the last hour
-    /// of the range.
-    pub(super) async fn check_increase(
+    /// Loads the plain sums for `increase`, in which a process with two profilers counts once. Warns if they underestimate the real usage
+    /// because the profiles have gaps between them. It looks for both only in the last hour of the range.
+    pub(super) async fn increases(
         &self,
         selected: &SelectedMetric,
         profile_type: &ProfileType,
         load: &SampleLoadRequest,
-    ) -> Result<(), StatusError> {
-        let Some(range) = self.visible_range(load.after.max(load.until - HOUR_MS), load.until) else { return Ok(()) };
+    ) -> Result<Vec<SeriesWithSamples>, StatusError> {
+        let Some(range) = self.visible_range(load.after.max(load.until - HOUR_MS), load.until) else {
+            return Ok(Vec::new());
+        };
         let readings = self.read_coverage(selected, profile_type, range, None).await?;
         if let Some(fraction) = readings.profiled_fraction_of_time().filter(|fraction| *fraction < MEASURED_MIN) {
             self.warn(format!(
@@ -126,7 +128,14 @@ impl ProfileSource<'_> {
                 100.0 * fraction
             ));
         }
-        Ok(())
+        let mut counted = readings.filter_out_duplicates().map(Arc::new);
+        if counted.is_some()
+            && let Some(whole) =
+                self.visible_range(load.after, load.until).filter(|whole| whole.start() < range.start())
+        {
+            counted = self.pushes(selected, profile_type, whole, None).await?.counted;
+        }
+        self.load_processes(selected, load, counted).await
     }
 
     /// Computes the amount in each PromQL window, with each profile weighted by the time that it stands for. Returns `None` if no profile
@@ -180,7 +189,9 @@ impl ProfileSource<'_> {
         if !has_totals {
             let group_by: BTreeSet<_> = names.iter().chain(&keys).cloned().collect();
             let cells = SampleLoadRequest { bucket_ms: cell_ms, ..load.clone() };
-            values = self.read(selected, &cells, selection, &group_by.into_iter().collect::<Vec<_>>()).await?;
+            values = self
+                .read(selected, &cells, selection, pushes.counted.clone(), &group_by.into_iter().collect::<Vec<_>>())
+                .await?;
         }
 
         let unwanted = keys.iter().filter(|key| !names.contains(key)).map(|(_, shown)| shown.clone()).collect();

@@ -3,6 +3,8 @@
 //!
 //! A series appears in a PromQL window only if it has a real sample in that window. This makes instant and range queries agree. A process
 //! without any matching sample in a window gets one series of zeros, provided that the selector determines the labels of that series.
+//!
+//! If several processes push with the same labels, their series has the sum of the newest snapshot of each.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,11 +15,15 @@ use flamelake_promql::{
     LabelsToKeep, ObservedTimestamps, PointRepresentation, SampleLoadRequest, SeriesWithSamples, TimedValue,
     check_sample_limit,
 };
+use flamelake_readings::reading::{ProcessPushHistory, WorkerSnapshots};
 use flamelake_rpc::large_answers::run_blocking;
 
 use super::ProfileSource;
 use super::pushes::Pushes;
 use crate::metrics::{FUNCTION, SelectedMetric};
+
+/// The sum of several workers is complete after one push interval. It is read from this many intervals earlier, to allow for late pushes.
+const EARLIER_INTERVALS: i64 = 3;
 
 impl ProfileSource<'_> {
     /// Loads the series of one gauge-like profile type, such as memory in use. A series gets a zero whenever its process pushed a profile
@@ -50,17 +56,24 @@ impl ProfileSource<'_> {
         // get zeros.
         let count_gaps = || self.request.notices.list_excluded_by_query().len();
         let before = count_gaps();
-        let pushes = self.pushes(selected, profile_type, selection.range, Some(1)).await?;
+        let mut pushes = self.pushes(selected, profile_type, selection.range, Some(1)).await?;
+        let mut earlier = load.clone();
+        if let Some(interval_ms) = find_workers(&pushes).values().map(WorkerSnapshots::longest_interval_ms).max() {
+            earlier.after = load.after.saturating_sub(interval_ms.saturating_mul(EARLIER_INTERVALS));
+            let range = self.selection(selected, &earlier).map_or(selection.range, |wider| wider.range);
+            pushes = self.pushes(selected, profile_type, range, Some(1)).await?;
+        }
         let between = count_gaps();
-        let series = self.load_metric(selected, load).await?;
+        let series = self.load_metric(selected, &earlier).await?;
         // The push times and the values were read by separate queries. If the query for values had to skip data that the other one could
         // read, insert no zeros. The skipped values would wrongly be reported as 0.
         let has_own_gap = |gaps: &[String]| gaps[between..].iter().any(|gap| !gaps[before..between].contains(gap));
+        let after = selection.range.start().0;
         if has_own_gap(&self.request.notices.list_excluded_by_query()) {
-            return Ok(series);
+            return Ok(series.into_iter().filter_map(|one| keep_after(one, after)).collect());
         }
         let filling = Filling {
-            after: selection.range.start().0,
+            after,
             window_ms: load.window_ms(),
             in_subquery: load.usage.in_subquery,
             samples_max: self.api.samples_max,
@@ -137,8 +150,13 @@ impl Filling {
             sender.times.sort_unstable();
             sender.times.dedup();
         }
-        for one in series {
-            senders.entry(pushes.exposed(&pushes.process_of(&one.labels))).or_default().series.push(one);
+        let workers = find_workers(pushes);
+        for mut one in series {
+            let labels = pushes.exposed(&pushes.process_of(&one.labels));
+            if let Some(workers) = workers.get(&labels) {
+                one.points = workers.add_up(&one.points).into();
+            }
+            senders.entry(labels).or_default().series.extend(keep_after(one, self.after));
         }
         senders
     }
@@ -167,6 +185,24 @@ impl Filling {
             if self.in_subquery { PointRepresentation::Samples } else { PointRepresentation::Filled(presence) };
         SeriesWithSamples { points: points.into(), layout, ..series.clone() }
     }
+}
+
+/// Finds the processes that run at once with the same labels in PromQL.
+fn find_workers(pushes: &Pushes) -> BTreeMap<Labels, WorkerSnapshots> {
+    let mut by_labels = BTreeMap::<Labels, Vec<&ProcessPushHistory>>::new();
+    for process in &pushes.processes {
+        by_labels.entry(pushes.exposed(&process.labels)).or_default().push(process);
+    }
+    by_labels.into_iter().filter_map(|(labels, processes)| Some((labels, WorkerSnapshots::new(&processes)?))).collect()
+}
+
+/// Drops the samples up to the time `after`. Returns `None` if none is left.
+fn keep_after(mut series: SeriesWithSamples, after: i64) -> Option<SeriesWithSamples> {
+    let dropped = series.points.partition_point(|(at, _)| *at <= after);
+    if dropped > 0 {
+        series.points = series.points[dropped..].into();
+    }
+    (!series.points.is_empty()).then_some(series)
 }
 
 /// Returns the labels for the series of zeros that a process gets if it has no matching samples. Returns `None` if the selector does not

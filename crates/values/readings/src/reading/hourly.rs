@@ -89,7 +89,7 @@ impl HourlyProfileSumPlan {
 /// for similar push intervals.
 fn round_weight(period: &ProfilingPeriod, are_states: bool) -> u64 {
     if are_states {
-        return (period.represented_duration_ms() as f64 / period.pushes as f64).log(1.25).round().max(1.0) as u64;
+        return (period.process_ms() / period.pushes as f64).log(1.25).round().max(1.0) as u64;
     }
     let step = period.weight.max(1.0).log2().floor().exp2();
     if period.represented_duration_ms() == 0 { 0 } else { ((period.weight * 100.0 / step).round() * step) as u64 }
@@ -99,8 +99,11 @@ fn add_up(run: &[(ProfilingPeriod, Labels)], are_states: bool) -> PushSummary {
     let mut sum = PushSummary { pushes: 0, ..PushSummary::from_single_profile(run[0].0.first_ms, 0) };
     let mut longest_ms = HOUR_MS;
     for (period, _) in run {
-        let duration_ns =
-            if are_states { period.represented_duration_ms().saturating_mul(1_000_000) } else { period.duration_ns };
+        let duration_ns = if are_states {
+            (period.process_ms().round() as i64).saturating_mul(1_000_000)
+        } else {
+            period.duration_ns
+        };
         sum.pushes += period.pushes;
         sum.duration_ns = sum.duration_ns.saturating_add(duration_ns);
         sum.end_ms = sum.end_ms.max(period.until_ms);

@@ -9,6 +9,7 @@
 use flamelake_model::push_summary::{CONTINUOUS_PROFILING_GAP_MAX_MS, PushSummary};
 
 use super::steady::SteadyRun;
+use super::workers::list_worker_intervals_ms;
 
 /// A gap between two pushes that is longer than this is never taken for the regular push interval, even if such gaps recur. The value
 /// allows for one scrape per hour.
@@ -18,7 +19,7 @@ const HOLD_MAX_MS: i64 = 75 * 60_000;
 const RHYTHM_FACTOR: f64 = 2.5;
 /// If the durations of profiles add up to more than this multiple of the time that they cover, they come from several
 /// processes with the same labels.
-const OVERLAP_FACTOR: f64 = 1.2;
+pub(super) const OVERLAP_FACTOR: f64 = 1.2;
 /// A push may arrive slightly early. If at least this fraction of the previous profile's duration has passed, the two profiles are treated
 /// as consecutive instead of overlapping.
 const EARLY_PART: f64 = 0.9;
@@ -53,7 +54,7 @@ pub struct ProfilingPeriod {
     pub pushes: u64,
     /// The sum of the profiles' values, counting only the series that the query selects.
     pub sum: i64,
-    /// The sum of the durations that the profiles state; 0 if unknown.
+    /// The sum of the durations that the profiles state; 0 if unknown. Snapshots have it only if several processes have pushed them.
     pub duration_ns: i64,
     /// The factor that extrapolates `sum` to the whole period. For example, it is 6 for a profile of 10 s that
     /// represents a minute.
@@ -195,12 +196,19 @@ pub(super) fn hold_summaries(
     let measured_ms = length(&unite(summaries.iter().map(|summary| (summary.first_ms, summary.end_ms))));
     let recorded_ms: f64 = summaries.iter().map(|summary| summary.duration_ns as f64 / 1e6).sum();
     let is_alone = recorded_ms <= measured_ms as f64 * OVERLAP_FACTOR;
+    let worker_intervals_ms = if are_states { list_worker_intervals_ms(summaries) } else { Vec::new() };
     let period = |(at, summary): (usize, &PushSummary)| {
         let PushSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns } = *summary;
         // Some of these profiles may not state a duration. Assume that each of them lasted as long as the mean of the profiles that do
         // state one.
         let duration_ns = (duration_ns as f64 * pushes as f64 / timed_pushes.max(1) as f64) as i64;
-        let duration_ns = if are_states { 0 } else { duration_ns };
+        let (duration_ns, end_ms) = match worker_intervals_ms.get(at).copied() {
+            Some(interval_ms) => (
+                interval_ms.saturating_mul(1_000_000).saturating_mul(pushes as i64),
+                end_ms.max(last_ms.saturating_add(interval_ms)),
+            ),
+            None => (duration_ns, end_ms),
+        };
         let from_ms = first_ms;
         let until_ms = first_ms;
         let opening_ms = 0;
@@ -223,11 +231,12 @@ pub(super) fn hold_summaries(
             return period;
         }
         let duration_ms = duration_ns as f64 / 1e6;
+        let is_alone = if are_states { duration_ns == 0 } else { is_alone };
         let fits = |until_ms: i64| is_alone && (until_ms - first_ms) as f64 >= duration_ms * EARLY_PART;
         let own_ms = duration_ns / 1_000_000 / pushes as i64;
         period.until_ms = if rhythm.continues(at) {
             let next_ms = summaries[at + 1].first_ms;
-            if are_states || fits(next_ms) { next_ms } else { next_ms.max(end_ms) }
+            if fits(next_ms) { next_ms } else { next_ms.max(end_ms) }
         } else {
             let interval_ms = sampled.map(|gaps| gaps.mean_ms).or_else(|| rhythm.closing(at)).unwrap_or(own_ms);
             period.closing_ms = sampled.map_or(interval_ms, |gaps| gaps.silence_ms);
@@ -248,7 +257,30 @@ pub(super) fn hold_summaries(
         );
         period
     };
-    summaries.iter().enumerate().map(period).collect()
+    let mut periods: Vec<_> = summaries.iter().enumerate().map(period).collect();
+    if are_states || !is_alone {
+        for run in periods.chunk_by_mut(|_, next| next.opening_ms == 0) {
+            mark_edges_of_each_process(run);
+        }
+    }
+    periods
+}
+
+/// Several processes with the same labels have pushed the periods of `run` without a pause. Marks the first and the last period of each of
+/// them, so that [`extend_to_edges`] treats them like processes with labels of their own.
+fn mark_edges_of_each_process(run: &mut [ProfilingPeriod]) {
+    let first_ms = run[0].first_ms;
+    let last_ms = run[run.len() - 1].last_ms;
+    for period in run {
+        let interval_ms = period.mean_duration_ms();
+        let is_within_round = |distance_ms: i64| (distance_ms as f64) < interval_ms as f64 * EARLY_PART;
+        if is_within_round(period.first_ms - first_ms) {
+            period.opening_ms = period.opening_ms.max(interval_ms);
+        }
+        if is_within_round(last_ms - period.last_ms) {
+            period.closing_ms = period.closing_ms.max(interval_ms);
+        }
+    }
 }
 
 /// Returns the period of pushes of a process that a profiler of a machine has sampled. Each profile represents only its own time, because the process

@@ -3,6 +3,7 @@
 mod charts;
 mod machines;
 mod money;
+mod workers;
 
 use flamelake_model::process::fingerprint_process;
 use flamelake_model::push_summary::PushSummary;

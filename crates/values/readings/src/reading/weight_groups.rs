@@ -93,7 +93,7 @@ impl ProfileAggregator {
                 // every push of the process falls into exactly one range.
                 let from_ms = if at == 0 { i64::MIN } else { run.first_ms };
                 let to_ms = runs.get(at + 1).map_or(i64::MAX, |next| next.first_ms - 1);
-                members.push((id, (from_ms, to_ms), *run));
+                members.push((id, process.list_counted_ranges((from_ms, to_ms)).collect::<Vec<_>>(), *run));
             }
         }
         let weight = |run: &PushRun| run.weighted_sum / run.sum;
@@ -110,19 +110,21 @@ impl ProfileAggregator {
         let skips_short = self.has_sums_over_multiple_processes() && short < whole * RATE_TOLERANCE / 4.0;
         let floors = cluster(all().filter(|run| !(skips_short && is_short(run))).map(weight).collect(), tolerance);
         let mut weight_groups = vec![(BTreeMap::<u64, PushTimeRangesMs>::new(), 0.0, 0.0); floors.len()];
-        for (id, (from_ms, to_ms), run) in members {
+        for (id, times, run) in members {
             let (ranges, sum, weighted_sum) = &mut weight_groups[find_cluster(&floors, weight(&run))];
             *sum += run.sum;
             *weighted_sum += run.weighted_sum;
             let ranges = ranges.entry(id).or_default();
-            match ranges.last_mut() {
-                Some(last) if last.1.checked_add(1) == Some(from_ms) => last.1 = to_ms,
-                _ => ranges.push((from_ms, to_ms)),
+            for (from_ms, to_ms) in times {
+                match ranges.last_mut() {
+                    Some(last) if last.1.checked_add(1) == Some(from_ms) => last.1 = to_ms,
+                    _ => ranges.push((from_ms, to_ms)),
+                }
             }
         }
         let weight_group = |(ranges, sum, weighted_sum): (_, f64, f64)| ProfileWeightGroup {
             part,
-            ranges: (floors.len() > 1).then_some(ranges),
+            ranges: (floors.len() > 1 || self.duplicates.parts.contains(&part)).then_some(ranges),
             // Use the mean weight of the group's profiles. Their weights differ slightly, but the mean still gives the group's exact total.
             factor: self.scale() * if sum == 0.0 { 1.0 } else { weighted_sum / sum },
         };

@@ -14,16 +14,17 @@ use flamelake_frame_names::position::SourceLineInFunction;
 use flamelake_model::function_selector::FunctionSelector;
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::selector::Selector;
-use flamelake_model::{
-    Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, is_gauge_profile_type, label_name,
-};
+use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, label_name};
 use flamelake_query_model::query::{FunctionSeriesQuery, PartialResult, Query, SampleFilter, Selection, kind};
 use flamelake_query_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_readings::function_table::FunctionCostTable;
 use flamelake_readings::kind::is_preferred_over_duplicate;
-use flamelake_readings::reading::{AggregatedProfileValue, ProfileAggregationParams, ProfileAggregator, TimeSteps};
+use flamelake_readings::reading::{
+    AggregatedProfileValue, AggregationMethod, ProfileAggregationParams, ProfileAggregator, TimeSteps,
+};
 use flamelake_readings::report::SourceLineCost;
 use flamelake_rpc::large_answers::run_blocking;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 
@@ -61,10 +62,16 @@ pub(crate) struct ProfileReader {
     pub(crate) now_ms: i64,
     pub(crate) prometheus: Option<Prometheus>,
     pub(crate) http: SharedClient,
+    /// The profile types of which this reader has seen a process with two profilers, each with the name of the service.
+    pub(crate) measured_twice: Arc<Mutex<BTreeSet<(String, String)>>>,
 }
 
 pub(crate) fn select_service(service: &str) -> Selector {
     Selector::all().with_equal(label_name::SERVICE_NAME, service)
+}
+
+fn name_type_and_service(profile_type: &ProfileType, selector: &Selector) -> (String, String) {
+    (profile_type.to_string(), selector.find_required_value(label_name::SERVICE_NAME).unwrap_or_default().to_owned())
 }
 
 impl ProfileReader {
@@ -178,17 +185,13 @@ impl ProfileReader {
         let Some(selection) = self.select(Some(profile_type), &selector, span) else {
             return Ok(ServiceUsageHistory::new(selector, Vec::new(), &[]));
         };
-        let steps = TimeSteps::new(selection.range, Some(USAGE_HISTORY_STEP_MS));
-        let profile_type = profile_type.clone();
-        let (coverage, sample_labels) =
-            self.querier.read_pushes(&self.tenant, selection, USAGE_HISTORY_STEP_MS, self.urgency).await?;
+        let factor = to_nanoseconds(profile_type) as f64;
+        let readings = self.read_pushes(profile_type, selection).await?;
+        if readings.filter_out_duplicates().is_some() {
+            self.measured_twice.lock().insert(name_type_and_service(profile_type, &selector));
+        }
         run_blocking(move || {
-            let factor = to_nanoseconds(&profile_type) as f64;
-            let are_states = coverage.has_states || is_gauge_profile_type(&profile_type.to_string());
-            let readings = ProfileAggregator::new(
-                vec![coverage],
-                ProfileAggregationParams { profile_type, steps, group_by: Vec::new(), sample_labels, machines: None },
-            );
+            let are_states = readings.total().measure == AggregationMethod::Average;
             let mut fleet = ServiceUsageHistory::from_profile_values(selector, &readings, are_states, &version_labels);
             for point in fleet.processes.iter_mut().flat_map(|process| &mut process.points) {
                 point.value *= factor;
@@ -196,6 +199,29 @@ impl ProfileReader {
             fleet
         })
         .await
+    }
+
+    async fn read_pushes(
+        &self,
+        profile_type: &ProfileType,
+        selection: Selection,
+    ) -> Result<ProfileAggregator, StatusError> {
+        let steps = TimeSteps::new(selection.range, Some(USAGE_HISTORY_STEP_MS));
+        let (coverage, sample_labels) =
+            self.querier.read_pushes(&self.tenant, selection, USAGE_HISTORY_STEP_MS, self.urgency).await?;
+        let profile_type = profile_type.clone();
+        let params =
+            ProfileAggregationParams { profile_type, steps, group_by: Vec::new(), sample_labels, machines: None };
+        run_blocking(move || ProfileAggregator::new(vec![coverage], params)).await
+    }
+
+    /// Returns the filter with which a query of samples counts each process once, as [`Self::read_fleet`] does.
+    async fn count_once(&self, profile_type: &ProfileType, selection: &Selection) -> Result<SampleFilter, StatusError> {
+        if !self.measured_twice.lock().contains(&name_type_and_service(profile_type, &selection.selector)) {
+            return Ok(SampleFilter::default());
+        }
+        let readings = Box::pin(self.read_pushes(profile_type, selection.clone())).await?;
+        Ok(SampleFilter { processes: readings.filter_out_duplicates().map(Arc::new), ..SampleFilter::default() })
     }
 
     pub(crate) async fn read_tree(
@@ -207,7 +233,10 @@ impl ProfileReader {
             return Ok(Tree::new());
         };
         let own_only = || Arc::new(StackFilter { is_own_only: true, ..StackFilter::default() });
-        let filter = SampleFilter { stacks: part.is_own_only.then(own_only), ..SampleFilter::default() };
+        let filter = SampleFilter {
+            stacks: part.is_own_only.then(own_only),
+            ..self.count_once(profile_type, &selection).await?
+        };
         let query = Query::new(selection, kind::CallTree::default()).with_filter(filter);
         let sums = self.read(query).await?;
         let merged = flamelake_runtime::spawn_blocking(move || Tree::try_from(sums)).await;
@@ -226,7 +255,8 @@ impl ProfileReader {
     ) -> Result<Vec<SourceLineCost>, StatusError> {
         let Some(selection) = self.select(Some(profile_type), &part.selector, part.span) else { return Ok(Vec::new()) };
         let stacks = StackFilter { granularity: FrameGranularity::Position, ..StackFilter::parse(focus)? };
-        let filter = SampleFilter { stacks: Some(Arc::new(stacks)), ..SampleFilter::default() };
+        let filter =
+            SampleFilter { stacks: Some(Arc::new(stacks)), ..self.count_once(profile_type, &selection).await? };
         let functions = FunctionSelector::Regex(SourceLineInFunction::regex_for_lines_of_function(function)?);
         let result = self
             .read(Query::new(selection, kind::Table { functions, is_by_service: false }).with_filter(filter))
@@ -285,8 +315,8 @@ impl ProfileReader {
         };
         let functions = FunctionSelector::Names(functions.iter().cloned().collect());
         let query = FunctionSeriesQuery {
+            filter: self.count_once(profile_type, &selection).await?,
             selection,
-            filter: SampleFilter::default(),
             kind: kind::FunctionSeries { functions, group_by: Vec::new(), step_ms: 1 },
         };
         let PartialResult::FunctionSeries(series) =
