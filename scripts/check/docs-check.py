@@ -50,9 +50,11 @@ jar --create --file shop.jar --main-class Shop Shop.class
 ln -s {CLIENTS}/node/node_modules .
 # The SDK for Node.js sends only once a minute, and keeps its program from ending.
 export PYROSCOPE_FLUSH_INTERVAL_MS=2000
+# The loop that pushes for PHP ends with its program, or idle profiles would lower the rate.
+php() {{ command php "$@" && kill $!; }}
 node() {{ if [ -z "$NODE_OPTIONS" ]; then command node "$@"; else timeout 15 node "$@" || [ $? = 124 ]; fi; }}
 """
-AFTER_RECIPES = """for service in shop-go shop-java shop-native shop-python shop-node; do
+AFTER_RECIPES = """for service in shop-go shop-java shop-native shop-python shop-node shop-php; do
   flamelake top $service --cumulative --output json 2>/dev/null | python3 -c '
 import json, sys
 row = next(row for row in json.load(sys.stdin) if "checkout" in row["function"])

@@ -338,6 +338,7 @@ recipes() {
   local venv="${FLAMELAKE_VENV:-$HOME/.cache/flamelake/venv}"
   command -v javac >/dev/null || apt_install default-jdk-headless
   command -v node >/dev/null || apt_install nodejs
+  php --ri excimer >/dev/null 2>&1 || apt_install php-cli php-excimer
   perf --version >/dev/null 2>&1 || (apt_install linux-perf) || apt_install "linux-tools-$(uname -r)"
   FLAMELAKE_TOOLS_VENV="$venv" wheels py-spy py-spy==0.4.4
   "$venv/bin/python" -c 'import pyroscope' 2>/dev/null || "$venv/bin/pip" install --quiet pyroscope-io

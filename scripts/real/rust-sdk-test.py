@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Builds a program with the public Rust SDK, and checks that its profile arrives. FLAMELAKE_BIN names the server.
+"""Builds programs with the public Rust SDK, and checks that their profiles of CPU time and of the heap arrive. FLAMELAKE_BIN names the server.
 
 With --record, the program pushes to this script instead. The request is then saved in integration-tests/testdata/rust-sdk, which `make test` replays."""
 import argparse
@@ -19,13 +19,14 @@ import exercised
 RECORDING = exercised.ROOT / "integration-tests/testdata/rust-sdk"
 # The SDK pushes every ten seconds.
 SPIN_SECONDS = 12
+HELD_BYTES = 64 << 20
 
 
 def build_client() -> pathlib.Path:
     target = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", pathlib.Path.home() / ".cache/flamelake/target"), "clients")
     manifest = exercised.ROOT / "integration-tests/clients/rust/Cargo.toml"
-    subprocess.run(["cargo", "build", "--quiet", "--locked", "--manifest-path", manifest, "--target-dir", target], check=True)
-    return target / "debug/flamelake-rust-client"
+    subprocess.run(["cargo", "build", "--quiet", "--locked", "--release", "--manifest-path", manifest, "--target-dir", target], check=True)
+    return target / "release/flamelake-rust-client"
 
 
 def run_client(client: pathlib.Path, url: str) -> None:
@@ -40,6 +41,21 @@ def check(client: pathlib.Path) -> None:
     if status != 200 or "rust_spin_here" not in stacks:
         sys.exit(f"no profile with rust_spin_here arrived: {status} {stacks}")
     print("the profile of the Rust SDK arrived")
+    check_heap(client.with_name("service"))
+
+
+def check_heap(service: pathlib.Path) -> None:
+    """Follows the recipe for jemalloc in docs/agents.md. The memory must be charged to a function of the service, and not to the allocator."""
+    with exercised.server() as url, subprocess.Popen([service, "0", url, "heap"], env={"_RJEM_MALLOC_CONF": "prof:true"}) as process:
+        top = [exercised.binary(), "top", "shop", "-t", "inuse_space", "--own", "--output=json", f"--url={url}"]
+        deadline = time.monotonic() + exercised.PATIENCE_SECONDS
+        while (answer := subprocess.run(top, capture_output=True, text=True)).returncode and time.monotonic() < deadline:
+            time.sleep(1)
+        process.kill()
+    first = json.loads(answer.stdout or "[{}]")[0]
+    if not first.get("function", "").startswith("service::") or abs(first["self_reading"] / HELD_BYTES - 1) > 0.1:
+        sys.exit(f"no function of the service holds {HELD_BYTES} bytes: {answer.stdout} {answer.stderr}")
+    print("the heap profile of the Rust SDK arrived")
 
 
 def record(client: pathlib.Path) -> None:

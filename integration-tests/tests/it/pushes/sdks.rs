@@ -223,6 +223,9 @@ async fn python_shows_native_work_with_the_settings_of_the_manual() -> anyhow::R
     let Some(python) = tools::find_python_with_module("python_shows_native_work", "pyroscope") else { return Ok(()) };
     let server = Server::start(ServerOptions::new()).await?;
     let configure = read_advice("pyroscope.configure(")?.replace("http://localhost:4040", &server.url());
+    let advice = read_advice("include native code")?;
+    let option = advice.split('`').nth(1).context("the advice names no option")?;
+    let configure = configure.replace("})", &format!("}}, {option})"));
     // Python releases its lock while it derives a key.
     let program = format!(
         "import hashlib, pyroscope, sys, time\n{configure}\n\

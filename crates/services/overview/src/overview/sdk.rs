@@ -48,7 +48,7 @@ const SDKS: [Sdk; 8] = [
     ] },
     Sdk { signatures: &[&["pyroscope/rust"], &["pyroscope-rs"]], advice: &[
         (ProfileCategory::Waiting, "Rust's SDK cannot record it."),
-        (ProfileCategory::Memory, "The backend pprof-rs of Rust's SDK cannot record it."),
+        (ProfileCategory::Memory, "It needs jemalloc as the allocator: see docs/agents.md#rusts-heap-with-jemalloc."),
     ] },
     Sdk { signatures: &[&["datadog", "go"]], advice: &[
         (ProfileCategory::Waiting, "Pass `profiler.CPUProfile, profiler.HeapProfile, profiler.MutexProfile, profiler.BlockProfile` to `profiler.WithProfileTypes`."),
