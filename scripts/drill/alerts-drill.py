@@ -549,7 +549,7 @@ def certificate_ends(cluster: Cluster, _: drills.Users) -> Undo:
     return lambda: certificate(cluster.folder, 60, 90 * 86400)
 
 
-@Cause({"FlamelakeBlockDamaged": "samples.parquet", "FlamelakePartialAnswers": "partial_answers_total"}, where="store-gateway-0", may_fail=["FlamelakeBlockDamaged"])
+@Cause({"FlamelakeBlockDamaged": "samples.parquet"}, where="store-gateway-0", may_fail=["FlamelakeBlockDamaged"])
 def block_is_damaged(cluster: Cluster, _: drills.Users) -> Undo:
     path = live_block(cluster) / "samples.parquet"
     good = path.read_bytes()
@@ -639,7 +639,7 @@ def directory_is_damaged(cluster: Cluster, _: drills.Users) -> Undo:
     return lambda: None
 
 
-@Cause({"FlamelakeLogDamaged": "damage"}, where="all ingesters")
+@Cause({"FlamelakeLogDamaged": "damage", "FlamelakePartialAnswers": "partial_answers_total"}, where="all ingesters")
 def log_is_damaged(cluster: Cluster, users: drills.Users) -> Undo:
     """Damages a log segment. Only rows of a separate service are lost, because the regular clients' rows are flushed to blocks first."""
     users.held.set()

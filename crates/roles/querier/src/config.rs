@@ -13,8 +13,8 @@ flamelake_config::section! {
         "querier.max-queued" => pub max_queued: usize = 512,
         /// Maximum duration of a query, including the time in the queue. After that, it fails with `deadline_exceeded`. 0 = no limit.
         "querier.timeout" => pub timeout: Duration = Duration::from_secs(120),
-        /// If true, an answer leaves out ingesters and store-gateways that cannot be reached, and names them in the header
-        /// `x-flamelake-partial`. If false, the query fails with `unavailable`.
+        /// If true, an answer leaves out damaged blocks, and ingesters and store-gateways that cannot be reached. It names them in the header
+        /// `x-flamelake-partial`. If false, the query fails with `data_loss` or `unavailable`.
         "querier.partial-results" => pub partial_results: bool = false,
         /// If true, `SelectMergeStacktraces` with `async {type: FORCE}` returns an id at once and the result later
         /// (`docs/async-queries.md`). Queriers then need write access to the bucket. If false, such requests fail with `unimplemented`.

@@ -32,6 +32,19 @@ pub enum QuerierError {
         /// The value of `querier.timeout`.
         timeout: Duration,
     },
+    /// The query needs a part of a block that cannot be read, and partial results are not allowed.
+    #[error(
+        "the query needs stored profiles of tenant {tenant} that are damaged ({blocks} of its blocks; {first}). Query another range or \
+         service, or ask an operator to repair the damage: docs/runbooks/storage.md#flamelakeblockdamaged"
+    )]
+    Damaged {
+        /// The tenant that was queried.
+        tenant: String,
+        /// The number of damaged blocks.
+        blocks: usize,
+        /// Names the first of them, and its damage.
+        first: String,
+    },
     /// The tenant's blocks or the set of ingesters changed during every attempt of the query.
     #[error(
         "the query failed after {attempts} attempts, because the stored blocks or the ingesters of tenant {tenant} changed during each attempt. Wait a moment and try again (last cause: {last})"
@@ -51,6 +64,7 @@ impl HasErrorCode for QuerierError {
         match self {
             Self::TooManyQueries { .. } => ErrorCode::ResourceExhausted,
             Self::Timeout { .. } | Self::BucketTimeout { .. } => ErrorCode::DeadlineExceeded,
+            Self::Damaged { .. } => ErrorCode::DataLoss,
             Self::TooManyReplans { .. } => ErrorCode::Unavailable,
         }
     }

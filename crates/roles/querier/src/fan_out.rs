@@ -301,7 +301,16 @@ impl FanOut {
         self.metrics.blocks.inc_by(request.blocks.len() as u64);
         let span = span!("ask store-gateways", blocks = request.blocks.len());
         let memory = request.memory.clone();
-        await_and_charge(self.gateways.query(request).instrument(span), &memory).await
+        let tenant = request.tenant.to_string();
+        let (answer, charge) = await_and_charge(self.gateways.query(request).instrument(span), &memory).await?;
+        // Grafana shows no warnings, so an answer without a damaged block would look like the whole total.
+        if !self.partial
+            && let Some(first) = answer.stats.excluded.first()
+        {
+            let damaged = QuerierError::Damaged { tenant, blocks: answer.stats.excluded.len(), first: first.clone() };
+            return Err(StatusError::from_error_with_code(&damaged));
+        }
+        Ok((answer, charge))
     }
 }
 

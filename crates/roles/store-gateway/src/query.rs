@@ -263,7 +263,7 @@ impl BlockRead {
                 shared.cache.evict(tenant, block).await;
                 // Log the warning once per block, not for every query that reads the block.
                 if shared.record_damage(tenant, block) {
-                    warn!(%tenant, %block, %reason, "a block is damaged, so query results do not include its profiles");
+                    warn!(%tenant, %block, %reason, "a block is damaged, so queries cannot read its profiles: see docs/runbooks/storage.md#flamelakeblockdamaged");
                 }
                 Ok(format!("block {name}: {reason}"))
             }

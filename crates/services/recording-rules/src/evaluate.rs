@@ -104,6 +104,10 @@ impl Evaluator {
         let groups = match groups {
             Ok(groups) => groups,
             Err(error) if error.code == ErrorCode::InvalidArgument => return Ok(failed(rule, error.to_string())),
+            // A damaged block can stay for days, and must not hold up the later windows.
+            Err(error) if error.code == ErrorCode::DataLoss && accept_gaps => {
+                return Ok(failed(rule, error.to_string()));
+            }
             Err(error) => return Err(error),
         };
         if groups.len() > self.series_max {

@@ -572,8 +572,10 @@ impl Driver {
                     world.trace(&who, || format!("query of {tenant} failed: {status} {text}"));
                     ledger.lock().unanswered += 1;
                     judge_failure(&format!("a query failed: {status} {text}"));
-                    let may_be_partial = ledger.lock().has_mistake;
-                    if (status == StatusCode::OK && !may_be_partial) || status == StatusCode::INTERNAL_SERVER_ERROR {
+                    let reports_damage = status == StatusCode::OK || text.contains("#flamelakeblockdamaged");
+                    let is_wrong =
+                        if reports_damage { !ledger.lock().has_mistake } else { status == StatusCode::INTERNAL_SERVER_ERROR };
+                    if is_wrong {
                         world.fail(format!("a query returned a partial answer or an internal error, which must not happen: {status} {text}"));
                     }
                     if let Some(final_check) = final_check {

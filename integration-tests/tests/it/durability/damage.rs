@@ -163,7 +163,7 @@ const BLOCK_FILES: [&str; 8] = [
 #[tokio::test]
 async fn each_file_of_a_block() -> anyhow::Result<()> {
     let mut rng = seeded_rng("each_file_of_a_block");
-    let set = DataSet::new().await?;
+    let set = DataSet::with_options(|| options().flag("querier.partial-results=true")).await?;
     for file in BLOCK_FILES {
         for damage in Damage::ALL {
             for warm in [false, true] {
@@ -204,6 +204,41 @@ async fn each_file_of_a_block() -> anyhow::Result<()> {
                 check_losses(&set, &found, partial.as_deref(), at_stake)?;
             }
         }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_the_queries_that_need_a_damaged_block_fail() -> anyhow::Result<()> {
+    const MINUTE_NS: i64 = 60_000_000_000;
+    let mut rng = seeded_rng("only_the_queries_that_need_a_damaged_block_fail");
+    for (file, damage) in [("samples.parquet", Damage::Cut), ("block.json", Damage::Remove)] {
+        let mut server = Server::start(options()).await?;
+        let now = now_ns();
+        push_cpu(&server.client(), "shop", "main;work 900", now - 10 * MINUTE_NS).await?;
+        server.flush().await?;
+        let block =
+            fs::read_dir(server.data_folder().join("tenants/anonymous/blocks"))?.next().context("a block")??;
+        push_cpu(&server.client(), "shop", "main;work 100", now - MINUTE_NS).await?;
+        push_cpu(&server.client(), "cart", "main;work 10", now - 10 * MINUTE_NS).await?;
+        server.flush().await?;
+        server.stop().await?;
+        let path = block.path().join(file);
+        damage.apply(&path, fs::metadata(&path)?.len() as usize, &mut rng)?;
+        server.launch().await?;
+
+        let ask = async |selector: &str, minutes: i64| {
+            let [start, end] = [now - minutes * MINUTE_NS, now].map(|ns| ns / 1_000_000);
+            let request = json!({ "profileTypeID": CPU, "labelSelector": selector, "start": start, "end": end });
+            server.client().json("querier.v1.QuerierService/SelectMergeStacktraces", &request).await
+        };
+        let (status, error) = ask("{}", 20).await?;
+        ensure!(status == 500 && error["code"] == "data_loss", "{status} {error}");
+        let message = error["message"].as_str().context("a message")?;
+        ensure!(message.contains(&*block.file_name().to_string_lossy()), "{message}");
+        ensure!(message.contains("docs/runbooks/storage.md#flamelakeblockdamaged"), "{message}");
+        ensure!(ask("{}", 5).await?.1["flamegraph"]["total"] == "100", "another range");
+        ensure!(ask(r#"{service_name="cart"}"#, 20).await?.1["flamegraph"]["total"] == "10", "another service");
     }
     Ok(())
 }

@@ -45,7 +45,8 @@ pub(crate) fn list_backed_up() -> Profiles {
 
 fn options() -> ServerOptions {
     let flags = ["findings.enabled=false", "compactor.cleanup-interval=200ms", "catalog.delete-delay=1s"];
-    options_for_old_profiles().flags(flags)
+    // The tests list what can still be read before a repair.
+    options_for_old_profiles().flags(flags).flag("querier.partial-results=true")
 }
 
 /// What happens to a file of the block.

@@ -104,6 +104,8 @@ impl Installation {
             .multitenant()
             .high_rate_limits()
             .flags(FLAGS)
+            // The story lists what can still be read before it repairs a block.
+            .flag("querier.partial-results=true")
             .flags(has_size_limit.then_some(super::history::SIZE_FLAG));
         let server = Server::start(options.flag(&format!("auth.tokens-file={}", file.display()))).await?;
         let today_ms = now_ns() / 1_000_000 / DAY_MS * DAY_MS;
