@@ -15,6 +15,7 @@ pub(crate) mod old_stores;
 mod restart;
 mod retries;
 pub(crate) mod retries_elsewhere;
+mod copies;
 mod s3;
 mod single_server;
 mod stores;

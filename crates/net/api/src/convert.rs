@@ -7,6 +7,7 @@ mod function_series;
 mod table;
 mod function_index;
 mod coverage;
+mod copies;
 mod partial_top_k;
 mod whole_trees;
 mod kind;

@@ -56,7 +56,8 @@ impl ProfileIdentity<'_> {
         let mut hasher = Xxh3Default::new();
         hasher.update(&head);
         hasher.update(self.content);
-        ProfileId(hasher.digest128().to_be_bytes())
+        let id = ProfileId(hasher.digest128().to_be_bytes());
+        if self.time_ns > 0 { id } else { id.without_timestamp() }
     }
 }
 

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tracing::error;
 
-use crate::decoded_frames::{DecodedFrame, DecodedFrames, FingerprintedFrame};
+use crate::decoded_frames::{Arrival, DecodedFrame, DecodedFrames, FingerprintedFrame};
 use crate::head::Head;
 use crate::head::generation::AppendBuffers;
 use crate::metrics::Metrics;
@@ -55,6 +55,7 @@ impl AppliedEpoch {
 /// A profile of a durable log segment.
 struct LoggedFrame {
     encoded: Bytes,
+    arrival: Arrival,
     kept: Option<DecodedFrame>,
 }
 
@@ -78,8 +79,10 @@ impl CommittedEntryListener for HeadApplier {
             // need decoding.
             let decoded = attachment.and_then(|attachment| attachment.downcast::<DecodedFrames>().ok());
             let mut decoded = decoded.into_iter().flat_map(|frames| *frames);
-            let frames =
-                entry.frames.into_iter().map(|encoded| LoggedFrame { encoded, kept: decoded.next().flatten() });
+            let frames = entry.frames.into_iter().map(|encoded| {
+                let (arrival, kept) = decoded.next().unwrap_or_default();
+                LoggedFrame { encoded, arrival, kept }
+            });
             match by_tenant.iter_mut().find(|(tenant, _)| *tenant == entry.tenant) {
                 Some((_, known)) => known.extend(frames),
                 None => by_tenant.push((entry.tenant.clone(), frames.collect())),
@@ -89,9 +92,12 @@ impl CommittedEntryListener for HeadApplier {
         for (tenant, frames) in by_tenant {
             // Each profile is decoded only when its turn comes, and so reuses the memory of the one before. A whole decoded segment would
             // not fit into the CPU's cache.
-            let frames = frames.into_iter().filter_map(|frame| match frame.kept {
-                Some(kept) => Some(kept.profile),
-                None => self.decode(&tenant, &frame.encoded).map(FingerprintedFrame::new),
+            let frames = frames.into_iter().filter_map(|LoggedFrame { encoded, arrival, kept }| {
+                let frame = match kept {
+                    Some(kept) => kept.profile,
+                    None => FingerprintedFrame::new(self.decode(&tenant, &encoded)?),
+                };
+                Some(FingerprintedFrame { arrival, ..frame })
             });
             self.apply_tenant(&tenant, &log, seq, frames);
         }

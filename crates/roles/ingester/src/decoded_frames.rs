@@ -11,21 +11,30 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// the limit, frames are decoded from the log entry, like frames from other processes.
 const BYTES_MAX: usize = 4 << 20;
 
-/// The decoded profiles that are attached to an entry of the write-ahead log, with one item per profile of the entry.
-pub(crate) type DecodedFrames = Vec<Option<DecodedFrame>>;
+/// What is attached to an entry of the write-ahead log, with one item per profile of the entry.
+pub(crate) type DecodedFrames = Vec<(Arrival, Option<DecodedFrame>)>;
+
+/// What the log does not record about a push. A replayed profile has the default.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Arrival {
+    pub(crate) shard_key: u64,
+    /// Whether it is certain that this process has not stored the profile before.
+    pub(crate) is_new: bool,
+}
 
 /// A decoded profile that is ready to be added to the rows in memory.
 #[derive(Debug)]
 pub(crate) struct FingerprintedFrame {
     pub(crate) frame: Arc<ProfileFrame>,
     pub(crate) prints: ProfileFingerprints,
+    pub(crate) arrival: Arrival,
 }
 
 impl FingerprintedFrame {
     /// Call this right after a profile was built or decoded. Later, it has left the CPU's cache, and another core may have to read it.
     pub(crate) fn new(frame: impl Into<Arc<ProfileFrame>>) -> Self {
         let frame = frame.into();
-        Self { prints: ProfileFingerprints::of(&frame), frame }
+        Self { prints: ProfileFingerprints::of(&frame), frame, arrival: Arrival::default() }
     }
 }
 

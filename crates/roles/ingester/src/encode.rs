@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use flamelake_block::meta::WriteAheadLogRange;
 use flamelake_block::partition::{StreamingPartition, cleared_stack_usage_mask};
-use flamelake_block::writer::{BlockProvenance, FinishedBlock, PARTITIONS_MAX, WriteError, write_block};
+use flamelake_block::writer::{BlockProvenance, BlockWriter, FinishedBlock, PARTITIONS_MAX, WriteError};
 use flamelake_catalog::{CatalogState, CatalogStore};
+use flamelake_model::row_origin::RowOrigin;
 use flamelake_model::rows::ProfilesOfOneSeries;
 use flamelake_model::{Labels, TenantId};
 use flamelake_symbols::SymbolSource;
@@ -26,7 +27,12 @@ pub(crate) fn encode_blocks(
         let ulid = catalog.generate_block_id(state);
         let log_ranges = log_ranges(generations, state);
         let identity = BlockProvenance { ulid, tenant: tenant.clone(), level: 0, log_ranges, sources: Vec::new() };
-        write_block(identity, parts.iter().map(|heads| partition_rows(heads)))
+        let mut writer = BlockWriter::new(ulid)?;
+        for heads in parts {
+            writer.write_partition(partition_rows(heads))?;
+        }
+        writer.set_origins(&join_origins(parts));
+        writer.finish(identity)
     };
     partitions(generations, state).chunks(PARTITIONS_MAX).map(write_one).collect()
 }
@@ -81,6 +87,18 @@ fn group_by_symbols<'a>(heads: &[UncoveredRows<'a>]) -> Vec<Vec<UncoveredRows<'a
     groups
 }
 
+/// Lists the origins of each service's rows.
+fn join_origins<'a>(parts: &[Vec<UncoveredRows<'a>>]) -> BTreeMap<&'a str, Vec<RowOrigin>> {
+    let mut by_service = BTreeMap::<&str, Vec<RowOrigin>>::new();
+    for &UncoveredRows { head, .. } in parts.iter().flatten() {
+        let origins = by_service.entry(&*head.service_name).or_default();
+        for origin in &head.origins {
+            origin.add_to(origins);
+        }
+    }
+    by_service
+}
+
 /// Streams the rows of one service to the block writer. Series are copied one at a time, because copying all of them at once could double
 /// the memory use.
 fn partition_rows<'a>(heads: &[UncoveredRows<'a>]) -> StreamingPartition<'a> {
@@ -123,11 +141,6 @@ fn series_rows(labels: &Labels, chunks: &[(&Chunk, usize)]) -> ProfilesOfOneSeri
     let mut order: Vec<(&Chunk, usize)> =
         chunks.iter().flat_map(|(chunk, first)| (*first..chunk.profiles.len()).map(|at| (*chunk, at))).collect();
     order.sort_by_key(|(chunk, at)| (chunk.profiles[*at].time_ns, chunk.profiles[*at].id));
-    // Remove retries that arrived after `ingester.dedup-window`: they have the same id, but are in a later log segment. Rows with the same
-    // id in one segment are parts of one profile, and are kept.
-    order.dedup_by(|(chunk, at), (first, first_at)| {
-        chunk.profiles[*at].id == first.profiles[*first_at].id && chunk.seqs[*at] != first.seqs[*first_at]
-    });
     let mut rows = ProfilesOfOneSeries { labels: labels.clone(), ..ProfilesOfOneSeries::default() };
     let has_spans = chunks.iter().any(|(chunk, _)| !chunk.spans.is_empty());
     let has_traces = chunks.iter().any(|(chunk, _)| !chunk.traces.is_empty());

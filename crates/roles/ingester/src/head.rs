@@ -10,6 +10,7 @@
 
 pub(crate) mod generation;
 mod live_symbols;
+mod copies;
 pub(crate) mod mark;
 pub(crate) mod memory;
 mod packed;
@@ -22,7 +23,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_model::TenantId;
+use flamelake_model::row_origin::{LogHash, RowOrigin};
+use flamelake_model::{TenantId, TimestampNs};
 use flamelake_runtime::Backoff;
 use hashbrown::HashMap;
 use parking_lot::{Mutex, RwLock};
@@ -185,6 +187,8 @@ pub(crate) struct TenantState {
     pub(crate) first_version: u64,
     /// The catalog version after the last flush. Its blocks contain every flushed row, whether or not the row is still in memory.
     flushed_version: u64,
+    /// Whether a profile was skipped because the head had it already.
+    has_skipped_copies: bool,
 }
 
 impl TenantHead {
@@ -210,7 +214,8 @@ impl TenantHead {
         generation.first_seq.get_or_insert(seq);
         generation.opened_at.get_or_insert(now);
         let bytes_before = generation.bytes;
-        for FingerprintedFrame { frame, prints } in frames {
+        let log_hash = LogHash::new(log);
+        for FingerprintedFrame { frame, prints, arrival } in frames {
             let service: Arc<str> = Arc::from(frame.strings.get(frame.service_name));
             let live = live.entry(Arc::clone(&service)).or_insert_with(|| LiveSymbols::new(&self.symbol_account));
             let (symbols, rollovers) = live.table_for_new_rows(&self.symbol_account, head.partition_stacks_max);
@@ -219,6 +224,9 @@ impl TenantHead {
                 growth = PARTITION_BYTES;
                 PartitionHead::new(service, symbols)
             });
+            let log = arrival.is_new.then_some(log_hash);
+            RowOrigin::of_profile(log, arrival.shard_key, frame.id, TimestampNs(frame.time_ns))
+                .add_to(&mut partition.origins);
             growth += partition.append(seq, &frame, &prints, scratch);
             live.record_use(&scratch.stacks, now);
             generation.bytes += growth;

@@ -17,6 +17,7 @@ use flamelake_runtime::Backoff;
 use tracing::{error, info, warn};
 
 use crate::append::NEXT_LOG_WAIT;
+use crate::dedup::copy_times;
 use crate::deps::RingRegistrar;
 use crate::error::IngesterError;
 use crate::open_log::LogState;
@@ -161,7 +162,8 @@ impl LogKeeper {
             }
             in_blocks = true;
             for header in frames.iter().filter_map(|frame| ProfileFrame::peek_header(frame).ok()) {
-                self.shared.dedup.restore(self.shared.dedup_key(tenant, header.service_name, header.id), now);
+                let key = self.shared.dedup_key(tenant, header.service_name, header.id);
+                self.shared.dedup.restore(key, copy_times(header.id, header.time_ns), now);
             }
         }
         if !in_blocks && epoch.seal().await? == 0 {

@@ -48,6 +48,7 @@ pub(crate) async fn answer(
     // Rows of a damaged log are missing from memory, so the answer must say that it may be incomplete.
     answer.stats.excluded.extend(shared.damaged_logs());
     answer.stats.head_start = Some(snapshot.start);
+    answer.stats.head = (!snapshot.contents.origins.is_empty()).then(|| snapshot.contents.clone());
     answer.stats.time_since_delete = shared.time_since_delete(&request.tenant);
     answer.stats.answered_blocks.clone_from(&snapshot.answered_blocks);
     Ok(answer)

@@ -8,17 +8,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flamelake_block::meta::BlockMeta;
-use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogState, Commit, IngesterMark};
 use flamelake_journal::{
     JournalError, LogDeletionOutcome, LogId, LogStore, ReplayableLogHandle, WriteAheadLogSegment, open_replayable_logs,
 };
-use flamelake_model::{ErrorCode, HasErrorCode as _, TenantId, TimestampNs};
+use flamelake_model::{ErrorCode, HasErrorCode as _, TenantId};
 use flamelake_pprof::frame::ProfileFrame;
 use futures::{StreamExt, TryStreamExt};
 use tracing::{info, warn};
 
 use crate::decoded_frames::FingerprintedFrame;
+use crate::dedup::copy_times;
 use crate::error::IngesterError;
 use crate::flush_all::flush_all;
 use crate::head::TenantHead;
@@ -65,11 +65,9 @@ pub(crate) async fn delete_covered_logs(shared: &IngesterState, tenants: &[Arc<T
 /// The owner of the logs that are replayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LogOwner {
-    /// The logs belong to this ingester. The recovery also reads the profile ids in its recent blocks, so that retried pushes are
-    /// recognised.
+    /// The logs belong to this ingester.
     Own,
-    /// The logs belong to another ingester, which is dead. It receives no retried pushes, so the recovery need not read the profile ids in
-    /// its blocks.
+    /// The logs belong to another ingester, which is dead.
     Peer,
 }
 
@@ -279,7 +277,11 @@ pub(crate) async fn replay_segment(
             continue;
         }
         let is_new = |frame: &ProfileFrame| {
-            shared.dedup.restore(shared.dedup_key(tenant, frame.strings.get(frame.service_name), frame.id), now)
+            let service = frame.strings.get(frame.service_name);
+            let times = copy_times(frame.id, frame.time_ns);
+            // A known id alone is no reason to skip the profile. Its first copy may be in a block that a delete removes.
+            shared.dedup.restore(shared.dedup_key(tenant, service, frame.id), times, now)
+                || !head.check_for_copy(service, frame.id, times)
         };
         let frames = entry.frames.iter().filter_map(|bytes| shared.apply.decode(tenant, bytes)).filter(is_new);
         by_tenant.entry(tenant).or_default().extend(frames.map(FingerprintedFrame::new));
@@ -340,7 +342,7 @@ async fn logs_in_bucket(shared: &Arc<IngesterState>, ingester: &str) -> Result<V
     Ok(epochs.into_iter().map(|epoch| format!("{ingester}/{epoch}")).collect())
 }
 
-/// Reads every tenant's catalog, and restores the profile ids of recent blocks, so that retried pushes are recognised.
+/// Reads every tenant's catalog, and restores its state.
 ///
 /// A catalog records for each write-ahead log how much of it is in blocks. This function also removes these records for deleted logs.
 /// `existing_logs` has the names of the logs that still exist.
@@ -407,9 +409,6 @@ async fn restore_tenant(
             warn!(%tenant, error = &error as &dyn std::error::Error, "some stored blocks are missing from the tenant's catalog and cannot be added, because the storage is full; the compactor will add them when space is freed");
         }
         Err(error) => return Err(error),
-    }
-    if owner == LogOwner::Own {
-        restore_ids(shared, ingester, &tenant, &state).await;
     }
     note_marks(shared, ingester, owner, &tenant, &state)?;
     let own = format!("{ingester}/");
@@ -521,43 +520,4 @@ async fn first_segment_with_rows(epoch: &ReplayableLogHandle) -> Result<Option<u
         }
     }
     Ok(None)
-}
-
-/// Restores the profile ids from the blocks that this ingester wrote within `ingester.dedup-window`. An unreadable block only weakens the
-/// detection of retries, so it is logged and skipped.
-async fn restore_ids(shared: &Arc<IngesterState>, ingester: &str, tenant: &TenantId, state: &CatalogState) {
-    let own = format!("{ingester}/");
-    let window_ms = shared.config.dedup_window.as_millis() as i64;
-    let cutoff_ms = shared.clock.unix_nanos() / 1_000_000 - window_ms;
-    for block in state.blocks.values() {
-        let recent = block.ulid.timestamp_ms() as i64 >= cutoff_ms;
-        if recent
-            && block.log_ranges.iter().any(|range| range.log.starts_with(&own))
-            && let Err(error) = restore_block(shared, tenant, block.ulid).await
-        {
-            warn!(%tenant, block = %block.ulid, error = &error as &dyn std::error::Error, "cannot read the profile ids of a recent block; retried pushes of its profiles may be stored twice until the next merge");
-        }
-    }
-}
-
-async fn restore_block(
-    shared: &Arc<IngesterState>,
-    tenant: &TenantId,
-    ulid: flamelake_block::meta::Ulid,
-) -> Result<(), flamelake_block::reader::ReadError> {
-    let reader = BlockReader::open(shared.bucket.clone(), tenant, ulid).await?;
-    reader.load_index().await?;
-    let now = shared.clock.monotonic();
-    for partition in &reader.meta().partitions {
-        let series: Vec<u32> = (0..reader.read_partition_series(partition.part).await?.len() as u32).collect();
-        let mut restore = |_: u32, rows: &[flamelake_model::rows::ProfileRow]| {
-            for row in rows {
-                shared.dedup.restore(shared.dedup_key(tenant, &partition.service_name, row.id), now);
-            }
-        };
-        reader
-            .read_profile_rows(partition.part, &series, TimestampNs(i64::MIN), TimestampNs(i64::MAX), &mut restore)
-            .await?;
-    }
-    Ok(())
 }

@@ -267,6 +267,10 @@ impl IngesterAdminApi for Ingester {
                 head.retire_symbols();
             }
         }
+        // A profile that is pushed again after the delete must not be taken for a retry.
+        if let Some(tenant) = &tenant {
+            self.shared.dedup.forget_tenant(tenant);
+        }
         for (head, mut outcome) in flush_many(&self.shared, heads).await {
             // After the flush of a single tenant, update the entries in its catalog that direct queries to this ingester. A stopping
             // ingester skips this, because it acknowledges no more pushes.

@@ -142,7 +142,8 @@ impl StandInHeads {
             self.drop_if_flushed(missing, &request);
         }
         let side = self.get_or_create(missing, own.clock.monotonic(), open).map_err(to_status)?;
-        if !self.catch_up(&side, logs, missing).await.map_err(to_status)? {
+        let is_current = self.catch_up(&side, logs, missing).await.map_err(to_status)?;
+        if !is_current || may_lack_rows(&side.shared, &request) {
             // Discard the loaded rows. The query is planned again, and then loads them afresh.
             self.0.lock().remove(missing);
             let tenant = request.tenant;
@@ -231,6 +232,12 @@ impl StandInHeads {
         }
         Ok(())
     }
+}
+
+/// Whether a profile may have been skipped as the copy of a row that is in a block by now. A delete may have removed that row since.
+fn may_lack_rows(copy: &IngesterState, request: &IngesterQuery) -> bool {
+    let flushed = || request.watermarks.iter().map(|mark| (mark.log.clone(), mark.through)).collect();
+    copy.head.tenant(&request.tenant).is_some_and(|head| head.has_skipped_copies() && head.has_rows_in(&flushed()))
 }
 
 /// Fails if the ingester `missing` has stored more of the tenant's rows in blocks since the query was planned. It compares the watermarks

@@ -13,7 +13,7 @@ use flamelake_api::roles::{
 use flamelake_catalog::{CatalogState, WriteAheadLogRange};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_query_model::merge::ResultSizeLimits;
-use flamelake_query_model::query::{PartialAnswer, Query};
+use flamelake_query_model::query::{PartialAnswer, Query, QueryStats};
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use futures::FutureExt as _;
@@ -21,9 +21,10 @@ use futures::future::{BoxFuture, Either, select, try_join_all};
 use tracing::Instrument as _;
 
 use self::outage::PlannedQuery;
+use crate::copies::{CopyCache, CopySearch};
 use crate::error::QuerierError;
 use crate::failover::FailoverDeadline;
-use crate::members::AllIngesters;
+use crate::members::{AllIngesters, merge_answers};
 use crate::merge::{await_and_charge, gather, merge};
 use crate::metrics::Metrics;
 use crate::plan::{Catalog, Plan};
@@ -72,6 +73,7 @@ pub(crate) struct FanOut {
     /// How long a query waits for an unreachable ingester.
     pub(crate) failover_timeout: Duration,
     pub(crate) seen_ring: Arc<SeenRing>,
+    pub(crate) copies: Arc<CopyCache>,
     pub(crate) metrics: Metrics,
 }
 
@@ -269,11 +271,17 @@ impl FanOut {
         plan: BoxFuture<'_, Result<Plan, StatusError>>,
     ) -> Result<PartialAnswer, StatusError> {
         let mut plan = plan.await?;
-        let requests = [plan.gateways.take(), plan.narrowed.take()].into_iter().flatten();
+        let mut search = CopySearch::new(self, ingesters, &plan);
+        let copies = Box::pin(search.find_in_blocks()).await?;
+        let excluded = search.excluded;
+        plan.hide_copies(copies);
+        let requests = [plan.gateways.take(), plan.narrowed.take(), plan.with_copies.take()].into_iter().flatten();
         let older = try_join_all(requests.map(|request| self.query_gateways(request)).collect::<Vec<_>>());
         let (recent, older) = futures::try_join!(self.query_recent_rows(view, ingesters, &plan), older)?;
         let parts = recent.into_iter().chain(older).map(|(part, _)| part).chain(plan.catalog_answer).collect();
-        merge(&plan.ingesters.query, parts, &plan.ingesters.memory).await
+        let mut answer = merge(&plan.ingesters.query, parts, &plan.ingesters.memory).await?;
+        answer.stats.merge(QueryStats { excluded, ..QueryStats::default() });
+        Ok(answer)
     }
 
     /// Queries the ingesters, and then the store-gateways for the offered blocks that the ingesters have declined.
@@ -283,8 +291,13 @@ impl FanOut {
         ingesters: &AllIngesters,
         plan: &Plan,
     ) -> Result<Vec<(PartialAnswer, MemoryReservation)>, StatusError> {
-        let call = Box::pin(ingesters.query(&plan.ingesters, &plan.marked, view)).instrument(span!("ask ingesters"));
+        let call = Box::pin(ingesters.query_each(&plan.ingesters, &plan.marked, view));
+        let mut answers = call.instrument(span!("ask ingesters")).await?;
+        let mut search = CopySearch::new(self, ingesters, plan);
+        Box::pin(search.correct_heads(&mut answers)).await?;
+        let call = Box::pin(merge_answers(&plan.ingesters, answers));
         let (mut answer, charge) = await_and_charge(call, &plan.ingesters.memory).await?;
+        answer.stats.excluded.extend(search.excluded);
         let answered = std::mem::take(&mut answer.stats.answered_blocks);
         self.metrics.blocks_from_ingesters.inc_by(answered.len() as u64);
         let mut parts = vec![(answer, charge)];
@@ -294,7 +307,7 @@ impl FanOut {
         Ok(parts)
     }
 
-    async fn query_gateways(
+    pub(crate) async fn query_gateways(
         &self,
         request: StoreGatewayQuery,
     ) -> Result<(PartialAnswer, MemoryReservation), StatusError> {

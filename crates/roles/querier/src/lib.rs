@@ -4,6 +4,7 @@
 //! Guarantees:
 //!
 //! - Each row comes from either an ingester or a store-gateway, never both, even during flushes and compactions.
+//! - A profile that is stored twice counts once.
 //! - An answer never depends on how the rows are distributed.
 //! - The number of queries, their queue and their duration are bounded.
 //!
@@ -20,6 +21,7 @@ mod trie_cache;
 mod tenant_label;
 mod metering;
 mod fan_out;
+mod copies;
 mod marked;
 mod members;
 mod gateways;

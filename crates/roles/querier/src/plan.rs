@@ -4,6 +4,7 @@
 //! the rows after that segment, and for the blocks that the plan offers them.
 
 mod offer;
+mod copies;
 mod summarised;
 
 use std::sync::Arc;
@@ -93,6 +94,10 @@ pub(crate) struct Plan {
     /// A separate request for the blocks in which old profiles are stored as one sum per hour. Such sums may have lost a label that the
     /// selector uses. This request therefore selects only the series that still have these labels.
     pub(crate) narrowed: Option<StoreGatewayQuery>,
+    /// A separate request for the blocks that repeat profiles of other blocks.
+    pub(crate) with_copies: Option<StoreGatewayQuery>,
+    /// The planned blocks that could repeat each other's profiles, oldest first. Empty if a repeated profile cannot change the answer.
+    pub(crate) blocks: Vec<Arc<BlockMeta>>,
     /// The part of the answer that comes from the catalog alone, without reading any block.
     pub(crate) catalog_answer: Option<PartialAnswer>,
     /// Whether a block with a missing file is left out as damaged.
@@ -122,6 +127,7 @@ impl Plan {
         let mut offered_blocks = Vec::new();
         let mut catalog_answer = None;
         let mut narrowed = None;
+        let mut with_profiles = Vec::new();
         // This query asks only for the times of the first and the last profile. The catalog has these times for each block, so no
         // store-gateway is needed.
         if matches!(query.kind, Kind::TimeSpan(_)) {
@@ -162,6 +168,9 @@ impl Plan {
                 } else {
                     continue;
                 }
+                if query.reads().has_values() && !block.is_hourly {
+                    with_profiles.push(Arc::clone(block));
+                }
                 summarised.extend(block.summary.as_ref().map(|_| Arc::clone(block)));
             }
         }
@@ -190,6 +199,8 @@ impl Plan {
             marked: MarkedIngesters::from_catalog(state),
             gateways,
             narrowed,
+            with_copies: None,
+            blocks: with_profiles,
             catalog_answer,
             exclude_missing,
             rows,
@@ -209,6 +220,18 @@ impl Plan {
     /// Sends this plan to all ingesters, because its catalog may lack the newest marks.
     pub(crate) fn into_unconfirmed(self) -> Self {
         Self { marked: MarkedIngesters::Unknown, ..self }
+    }
+
+    /// Builds a further request of this plan for store-gateways.
+    pub(crate) fn request_blocks(&self, blocks: Vec<String>, query: Query) -> StoreGatewayQuery {
+        StoreGatewayQuery {
+            tenant: self.ingesters.tenant.clone(),
+            blocks,
+            query,
+            exclude_missing: self.exclude_missing,
+            is_background: self.ingesters.is_background,
+            memory: self.ingesters.memory.clone(),
+        }
     }
 
     /// Refuses the plan if it covers more rows than `samples_max`; 0 = no limit.

@@ -113,6 +113,7 @@ impl Querier {
             clock: own_clock,
             failover_timeout,
             seen_ring: Arc::default(),
+            copies: Arc::default(),
             metrics: metrics.clone(),
         };
         let tries = TrieCache::new(config.cache_bytes_max.as_usize());

@@ -92,8 +92,9 @@ struct BlockRead {
 
 /// Answers the cacheable parts of the query, its *subqueries*, through the answer cache. Reads the remaining blocks directly.
 async fn read_with_cache(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAnswer, StatusError> {
-    // The answers of a background query are not cached, so they need not be computed in parts.
-    if read.tier == CacheTier::Background {
+    // The answers of a background query are not cached, so they need not be computed in parts. Blocks with copies are soon merged,
+    // and the sum of a service cannot hide any rows.
+    if read.tier == CacheTier::Background || read.query.filter.copies.is_some() {
         return Box::pin(read_concurrently(read, blocks)).await;
     }
     let subqueries = choose_subqueries(&read.context.cache, &read.names, blocks, &read.query).await?;

@@ -7,6 +7,7 @@ pub mod summary;
 pub mod sums;
 mod log_range;
 pub mod meta;
+mod stored_origins;
 pub mod partition;
 pub mod writer;
 pub mod reader;

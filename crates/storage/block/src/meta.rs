@@ -6,7 +6,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use flamelake_model::hourly::HourlySumsBlock;
-use flamelake_model::{TimestampNs, label_name};
+use flamelake_model::row_origin::RowOrigin;
+use flamelake_model::{TimeRange, TimestampNs, label_name};
 use serde::{Deserialize, Serialize};
 pub use ulid::Ulid;
 use xxhash_rust::xxh3::Xxh3;
@@ -144,6 +145,24 @@ pub struct PartitionMeta {
     /// The partition's rows in each table.
     #[serde(default)]
     pub tables: PartitionRowRanges,
+    /// How the rows reached storage. Empty if that is unknown.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", with = "crate::stored_origins")]
+    pub origins: Vec<RowOrigin>,
+}
+
+impl PartitionMeta {
+    /// Lists origins that together describe all rows.
+    pub fn list_origins(&self) -> impl Iterator<Item = RowOrigin> {
+        or_unknown(&self.origins, self.time_range())
+    }
+
+    pub(crate) fn time_range(&self) -> TimeRange {
+        TimeRange::covering(TimestampNs(self.min_time_ns), TimestampNs(self.max_time_ns))
+    }
+}
+
+fn or_unknown(origins: &[RowOrigin], range: TimeRange) -> impl Iterator<Item = RowOrigin> {
+    origins.iter().copied().chain(origins.is_empty().then(|| RowOrigin::unknown(range)))
 }
 
 /// The content of `block.json`, or its [abridged](Self::abridge_for_catalog) form in a catalog. Unknown fields are ignored, but an unknown
@@ -335,6 +354,19 @@ impl BlockMeta {
         self.summary.as_ref().map_or_else(|| self.sum(|part| part.samples), |summary| summary.samples)
     }
 
+    /// Lists origins that together describe the rows of all services.
+    pub fn list_origins(&self) -> Vec<RowOrigin> {
+        if let Some(summary) = &self.summary {
+            let range = TimeRange::covering(TimestampNs(self.min_time_ns), TimestampNs(self.max_time_ns));
+            return or_unknown(&summary.origins, range).collect();
+        }
+        let mut all = Vec::new();
+        for origin in self.partitions.iter().filter(|part| part.profiles > 0).flat_map(PartitionMeta::list_origins) {
+            origin.add_to(&mut all);
+        }
+        all
+    }
+
     /// Returns a shorter copy of the metadata for the catalog, without the list of files. If the block has more than
     /// `partitions_max` partitions, a summary replaces them.
     #[must_use]
@@ -366,6 +398,9 @@ impl BlockMeta {
         }
         let services: Vec<_> = self.service_names().into_iter().collect();
         let types: Vec<_> = types.into_iter().collect();
+        // A large catalog has many summaries, so each gets at most one origin, and only if that says more than the block's times.
+        let origin = self.list_origins().into_iter().reduce(RowOrigin::join);
+        let origin = origin.filter(|origin| origin.log.is_some() || origin.margin_ms > 0);
         BlockSummary {
             partitions: self.partitions.len(),
             services: services.len(),
@@ -374,6 +409,7 @@ impl BlockMeta {
             samples: self.sum(|part| part.samples),
             digest: format!("{:032x}", digest.digest128()),
             filter: BlockBloomFilter::new(&services, &types),
+            origins: origin.into_iter().collect(),
         }
     }
 

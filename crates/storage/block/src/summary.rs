@@ -3,6 +3,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use flamelake_model::row_origin::RowOrigin;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -31,6 +32,9 @@ pub struct BlockSummary {
     pub digest: String,
     /// A Bloom filter of the block's service names and profile types.
     pub filter: BlockBloomFilter,
+    /// How the rows of all partitions reached storage. Empty if that is unknown.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", with = "crate::stored_origins")]
+    pub origins: Vec<RowOrigin>,
 }
 
 /// A Bloom filter of service names and profile types. It matches every name that it was built from, and has few false

@@ -17,9 +17,10 @@ mod service_rollups;
 mod pushes;
 mod table_writer;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use flamelake_model::row_origin::RowOrigin;
 use flamelake_model::rows::ProfilesOfOneSeries;
 use flamelake_model::{ErrorCode, HasErrorCode, TenantId, label_name};
 use flamelake_symbols::SymbolSource;
@@ -357,6 +358,7 @@ impl BlockWriter {
             profiles: profiles.count,
             samples: profiles.samples,
             native_build_ids: Vec::new(),
+            origins: Vec::new(),
             tables,
         })
     }
@@ -383,6 +385,20 @@ impl BlockWriter {
             tables.push_sections = sections;
         }
         Ok(tables)
+    }
+
+    /// Records the origins of the partitions that have been written. Those of a service must describe all its rows, and may describe more.
+    pub fn set_origins(&mut self, by_service: &BTreeMap<&str, Vec<RowOrigin>>) {
+        for partition in &mut self.partitions {
+            let range = partition.time_range();
+            let origins = by_service.get(partition.service_name.as_str()).into_iter().flatten();
+            let within = origins.filter(|origin| origin.range.intersects(range));
+            partition.origins =
+                within.map(|origin| RowOrigin { range: origin.range.intersection(range), ..*origin }).collect();
+            if partition.origins == [RowOrigin::unknown(range)] {
+                partition.origins = Vec::new();
+            }
+        }
     }
 
     /// Whether no partition has been written.

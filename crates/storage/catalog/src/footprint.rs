@@ -41,14 +41,19 @@ fn bytes_without_blocks(state: &CatalogState) -> usize {
 fn block_bytes(meta: &BlockMeta) -> usize {
     let texts = |texts: &Vec<String>| list_bytes(texts, |text| text_bytes(text));
     let partitions = list_bytes(&meta.partitions, |partition| {
-        text_bytes(&partition.service_name) + texts(&partition.profile_types) + texts(&partition.native_build_ids)
+        text_bytes(&partition.service_name)
+            + texts(&partition.profile_types)
+            + texts(&partition.native_build_ids)
+            + list_bytes(&partition.origins, |_| 0)
     });
     let files = list_bytes(&meta.files, |file| text_bytes(&file.name) + text_bytes(&file.crc32c));
     // The data of one time range can be split by service into `2^prefix_bits` blocks. These blocks share one list of log ranges in memory,
     // so count only this block's fraction of the list.
     let ranges = ranges_bytes(&meta.log_ranges) >> meta.shard.hash_prefix_length();
     let origin = text_bytes(&meta.tenant) + ranges + list_bytes(&meta.sources, |_| 0);
-    let summary = meta.summary.as_ref().map_or(0, |summary| text_bytes(&summary.digest) + summary.filter.size_bytes());
+    let summary = meta.summary.as_ref().map_or(0, |summary| {
+        text_bytes(&summary.digest) + summary.filter.size_bytes() + list_bytes(&summary.origins, |_| 0)
+    });
     MAP_ENTRY_BYTES
         + size_of::<BlockMeta>()
         + partitions

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use flamelake_block::meta::{PartitionMeta, Ulid};
 use flamelake_model::TenantId;
+use flamelake_model::row_origin::RowOrigin;
 use flamelake_runtime::cache::{Cache, CacheValue, EvictionScope, SharedPart};
 
 use crate::CatalogConfig;
@@ -36,6 +37,8 @@ pub struct PartitionSummary {
     pub profiles: u64,
     /// Number of samples.
     pub samples: u64,
+    /// See [`PartitionMeta::list_origins`].
+    pub origins: Box<[RowOrigin]>,
 }
 
 /// The name of a service, and the profile types for which one block partition has data of that service.
@@ -51,7 +54,7 @@ struct CachedList(PartitionList);
 
 impl CacheValue for CachedList {
     fn own_bytes(&self) -> usize {
-        OVERHEAD_BYTES + size_of_val(&*self.0)
+        OVERHEAD_BYTES + self.0.iter().map(|part| size_of_val(part) + size_of_val(&*part.origins)).sum::<usize>()
     }
 
     fn visit_shared_parts(&self, visit: &mut dyn FnMut(SharedPart)) {
@@ -84,12 +87,13 @@ impl PartitionListCache {
     /// Converts a block's partitions to a compact list, and caches the list if there is room.
     pub(crate) fn add(&mut self, tenant: &TenantId, block: Ulid, parts: Vec<PartitionMeta>) -> PartitionList {
         let summarise = |part: PartitionMeta| {
+            let origins = part.list_origins().collect();
             let PartitionMeta {
                 service_name: name, profile_types, min_time_ns, max_time_ns, profiles, samples, ..
             } = part;
             let service = ServiceWithProfileTypes { name, profile_types };
             let service = self.services.get(&service).cloned().unwrap_or_else(|| Arc::new(service));
-            PartitionSummary { service, min_time_ns, max_time_ns, profiles, samples }
+            PartitionSummary { service, min_time_ns, max_time_ns, profiles, samples, origins }
         };
         let list: PartitionList = parts.into_iter().map(summarise).collect();
         let cached = Arc::new(CachedList(Arc::clone(&list)));

@@ -219,6 +219,7 @@ fn needs(query: &Query) -> Option<(PartitionDataToRead, SeriesFilter<'_>)> {
             let needs = PartitionDataToRead { functions: true, ..PartitionDataToRead::default() };
             return Some((needs, SeriesFilter::for_labels(query)));
         }
+        Reads::Rows { with_ids } => PartitionDataToRead { profiles: with_ids, ..PartitionDataToRead::default() },
         Reads::Totals | Reads::Pushes(_) => totals,
         Reads::SpanIds => PartitionDataToRead { samples: Some(SampleGranularity::Each(ID_COLUMNS)), ..totals },
         Reads::StacksOfEachProfile => stacks(functions, SampleGranularity::Each(OptionalSampleColumns::default())),

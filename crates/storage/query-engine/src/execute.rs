@@ -6,12 +6,13 @@ use flamelake_model::TimeRange;
 use flamelake_query_model::query::{Kind, PartialAnswer, Query, QueryStats};
 use flamelake_runtime::boxed;
 
+use crate::copy_filter::CopyFilteredSource;
 use crate::id_filter::IdFilteredSource;
 use crate::process_filter::ProcessFilteredSource;
 use crate::select::SeriesFilter;
 use crate::{
     ProfileSource, ProfileSourceError, QueryContext, coverage, function_series, functions, heatmap, labels, pprof,
-    table, time_series, tree,
+    row_list, table, time_series, tree,
 };
 
 /// Runs a query on one block, or on the rows in an ingester's memory. Dropping the future cancels the query the next time that it yields or
@@ -31,8 +32,10 @@ pub async fn execute_query_in_context(
     query: &Query,
     context: &QueryContext,
 ) -> Result<PartialAnswer, ProfileSourceError> {
-    // Apply the query's filters on span, trace and profile ids, and on processes, by wrapping `source` in views that hide non-matching
+    // Apply the query's filters on copies, on ids and on processes, by wrapping `source` in views that hide non-matching
     // rows. The code for each kind of query then need not apply these filters.
+    let without_copies = CopyFilteredSource::new(source, query);
+    let source = without_copies.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
     let of_ids = IdFilteredSource::new(source, query);
     let source = of_ids.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
     let subset = query.process_filter().map(|filter| ProcessFilteredSource { source, filter });
@@ -42,6 +45,7 @@ pub async fn execute_query_in_context(
         Kind::LabelNames(_) => labels::query_label_names(source, query).await?.into(),
         Kind::LabelValues(kind) => labels::query_label_values(source, query, &kind.name).await?.into(),
         Kind::LabelSets(kind) => labels::query_label_sets(source, query, &kind.names).await?.into(),
+        Kind::RowList(kind) => row_list::list_rows(source, query, kind).await?.into(),
         Kind::TimeSpan(_) => time_span(source, query).into(),
         Kind::FunctionSearch(kind) => functions::search_functions(source, query, kind).await?.into(),
         Kind::TimeSeries(kind) => {

@@ -20,6 +20,7 @@ mod labels;
 mod sample_filter;
 mod id_filter;
 mod process_filter;
+mod copy_filter;
 mod stack_filter;
 mod call_site;
 mod leaves;
@@ -37,6 +38,7 @@ mod coverage;
 mod function_series;
 mod functions;
 mod heatmap;
+mod row_list;
 mod merge;
 mod bounds;
 

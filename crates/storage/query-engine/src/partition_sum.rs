@@ -300,7 +300,7 @@ pub(crate) fn is_one_sum_per_service(query: &Query) -> bool {
         }
         // A trie has no lines and addresses.
         Reads::Sums(SumDetail::Locations) => false,
-        Reads::Metadata | Reads::Labels { .. } | Reads::FunctionNames => false,
+        Reads::Metadata | Reads::Labels { .. } | Reads::FunctionNames | Reads::Rows { .. } => false,
         Reads::Totals | Reads::Pushes(_) | Reads::SpanIds | Reads::StacksOfEachProfile => false,
     }
 }

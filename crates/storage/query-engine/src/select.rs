@@ -42,6 +42,8 @@ pub(crate) struct SeriesFilter<'a> {
     /// process pushed. Such queries must see whole pushes. So they ignore matchers on these labels, and also select profiles without
     /// samples.
     sample_labels: Option<&'a SampleLabelNamesByService>,
+    /// Whether the query needs the partitions that have only profiles without samples.
+    needs_empty_profiles: bool,
     processes: Option<&'a ProcessFilter>,
     /// Which kind of a block's precomputed sums can answer the query. `None` if the query cannot use any of them.
     pub(crate) sums: Option<PrecomputedSumsKind>,
@@ -66,6 +68,7 @@ impl<'a> SeriesFilter<'a> {
             type_hash,
             stripped: true,
             sample_labels: None,
+            needs_empty_profiles: false,
             processes: None,
             sums: None,
             from,
@@ -81,7 +84,14 @@ impl<'a> SeriesFilter<'a> {
             selection.selector.matchers().iter().any(|matcher| matcher.name() == label_name::TOTALS_ONLY_LABEL);
         let sample_labels =
             if let Reads::Pushes(coverage) = query.reads() { Some(&coverage.sample_labels) } else { None };
-        let filter = Self { stripped, sample_labels, processes: query.process_filter(), ..Self::for_labels(query) };
+        let needs_empty_profiles = matches!(query.reads(), Reads::Pushes(_) | Reads::Rows { .. });
+        let filter = Self {
+            stripped,
+            sample_labels,
+            needs_empty_profiles,
+            processes: query.process_filter(),
+            ..Self::for_labels(query)
+        };
         Self { sums: filter.choose_sums(query), ..filter }
     }
 
@@ -113,7 +123,7 @@ impl<'a> SeriesFilter<'a> {
                 cell_ms.filter(|_| is_exact).map(cells).map(PrecomputedSumsKind::Stacks)
             }
             Reads::Metadata | Reads::Labels { .. } | Reads::FunctionNames => None,
-            Reads::Totals | Reads::SpanIds | Reads::StacksOfEachProfile => None,
+            Reads::Rows { .. } | Reads::Totals | Reads::SpanIds | Reads::StacksOfEachProfile => None,
         }
     }
 
@@ -137,12 +147,11 @@ impl<'a> SeriesFilter<'a> {
 
     /// Whether the partition can have a matching series.
     pub(crate) fn may_match_partition(&self, partition: &PartitionInfo) -> bool {
-        // A query that finds out when each process pushed (`sample_labels` is set) also needs profiles without samples. It skips the check
-        // of the profile type, because a partition's metadata lists only the types that have samples.
+        // A partition's metadata lists only the types that have samples.
         let types = &partition.profile_types;
         let has_type = !types.is_empty() && self.type_id.as_ref().is_none_or(|id| holds(types, id));
         self.overlaps(partition.min_time, partition.max_time)
-            && (has_type || self.sample_labels.is_some())
+            && (has_type || self.needs_empty_profiles)
             && self.selection.selector.may_match_series_with_label(label_name::SERVICE_NAME, &partition.service_name)
     }
 
@@ -161,9 +170,14 @@ impl<'a> SeriesFilter<'a> {
     pub(crate) fn has_type_and_time(&self, entry: &SeriesLabelsAndTimeRange) -> bool {
         let properties = entry.properties;
         self.overlaps(entry.min_time, entry.max_time)
-            && self.type_hash.is_none_or(|hash| hash == properties.profile_type)
+            && self.has_type(entry)
             && (!properties.is_empty || self.sample_labels.is_some() && self.type_hash.is_some())
             && (!properties.is_totals_only || self.stripped)
+    }
+
+    /// Whether a series has the query's profile type, with or without samples.
+    pub(crate) fn has_type(&self, entry: &SeriesLabelsAndTimeRange) -> bool {
+        self.type_hash.is_none_or(|hash| hash == entry.properties.profile_type)
     }
 
     /// Whether a series satisfies every matcher of the selector, except those for which `is_ignored` returns true. The service is not

@@ -21,6 +21,8 @@ pub enum PartitionContentId {
     Block(Ulid, u16),
     /// Rows in an ingester's memory (its head). The key changes with every row that is added to them.
     Head(CacheKey),
+    /// Either of the above, without the rows that a query reads from another source.
+    WithoutCopies(CacheKey),
 }
 
 /// The metadata of one partition.

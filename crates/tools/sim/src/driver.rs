@@ -7,7 +7,6 @@ use std::io::Write;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use flamelake_api::roles::AppendRequest;
 use flamelake_model::TenantId;
 use http::StatusCode;
 use parking_lot::Mutex;
@@ -20,6 +19,7 @@ use tracing_subscriber::layer::{Context, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry};
 
+use crate::agent::AgentPush;
 use crate::clock::ProcessClock;
 use crate::endpoints::{FrontEnd, ShutdownMode};
 use crate::layout::Layout;
@@ -285,7 +285,13 @@ impl Driver {
     fn step(&mut self, step: Step) {
         match step {
             Step::Start(name, kind) => self.start(&name, kind),
-            Step::Push { front, tenant, frames } => self.push(&front, tenant, &frames),
+            Step::Push { front, tenant, frames } => self.push(AgentPush { front, tenant, frames, retries: 0 }),
+            Step::TimeOut { push } => {
+                let is_acknowledged = self.ledger.lock().is_acknowledged(push.tenant, &push.list_names());
+                if let Some(retry) = self.world.draw(|rng| push.into_retry(is_acknowledged, rng)) {
+                    self.push(retry);
+                }
+            }
             Step::Query { front, tenant } => {
                 if let Some((process, front)) = self.front(&front) {
                     self.query(process, front, tenant, None);
@@ -513,33 +519,34 @@ impl Driver {
         Some((process, self.processes[process].endpoints.front()?))
     }
 
-    fn push(&mut self, front: &str, tenant: &'static str, frames: &[(u32, &'static str)]) {
-        let Some((process, front)) = self.front(front) else { return };
-        let judge_failure = self.judge_failure();
-        let mut names = Vec::new();
-        let mut encoded = Vec::new();
-        for (number, service) in frames {
-            let name = self.ledger.lock().record_push(&self.world, tenant, *number, service);
-            encoded.push(Layout(self.world.seed()).encode_profile(&name, *number, service));
-            names.push(name);
+    fn push(&mut self, push: AgentPush) {
+        let timeout = self.world.draw(AgentPush::draw_timeout);
+        self.world.schedule(timeout, Event::Step(Step::TimeOut { push: push.clone() }));
+        let Some((process, front)) = self.front(&push.front) else { return };
+        // A retry can come at any moment, also just before the next fault.
+        let judge_failure = (push.retries == 0).then(|| self.judge_failure());
+        let tenant = push.tenant;
+        let request = push.to_request(Layout(self.world.seed()));
+        let mut attempts = Vec::new();
+        for (number, service) in &push.frames {
+            attempts.push(self.ledger.lock().record_push(&self.world, tenant, *number, service));
         }
         let world = Arc::clone(&self.world);
         let ledger = Arc::clone(&self.ledger);
         let who = self.processes[process].name.clone();
-        self.world.trace(&who, || format!("pushes {}", names.join(" ")));
+        self.world.trace(&who, || format!("pushes {} (retry {})", push.list_names().join(" "), push.retries));
         self.processes[process].spawn(async move {
-            let tenant_id = TenantId::parse(tenant).expect("the simulated tenant names are valid");
-            let request = AppendRequest::new(tenant_id, encoded);
             let outcomes = match front.write.append(request).await {
                 Ok(outcomes) => outcomes,
-                Err(error) => vec![Err(error); names.len()],
+                Err(error) => vec![Err(error); attempts.len()],
             };
-            for (name, outcome) in names.iter().zip(outcomes) {
+            for (attempt, outcome) in attempts.iter().zip(outcomes) {
+                let name = &attempt.name;
                 world.trace(&who, || format!("push of {name}: {}", outcome_name(&outcome)));
-                if let Err(error) = &outcome {
+                if let (Err(error), Some(judge_failure)) = (&outcome, &judge_failure) {
                     judge_failure(&format!("the push of {name} failed: {error}"));
                 }
-                ledger.lock().record_outcome(tenant, name, outcome.is_ok());
+                ledger.lock().record_outcome(tenant, attempt, outcome.is_ok());
             }
         });
         self.world.wake(process);

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 
+use crate::agent::name_profile;
 use crate::step::Delete;
 use crate::world::World;
 
@@ -36,6 +37,16 @@ struct FrameState {
     acknowledged: bool,
     /// At least one query result contained this profile.
     seen: bool,
+    /// The number of attempts to push it that have not been acknowledged. Each can still be stored at any time.
+    open_attempts: u32,
+}
+
+/// One attempt to push a profile.
+pub(crate) struct Attempt {
+    /// Identifies the profile in query results.
+    pub(crate) name: String,
+    /// The number of deletes so far, if none of them can remove what this attempt stores.
+    outlasts_deletes: Option<usize>,
 }
 
 /// The prefix of failure messages about data that is missing after a simulated operator mistake. Data may be missing for a while after such
@@ -51,14 +62,26 @@ pub(crate) struct ExpectedFrames {
 }
 
 impl Ledger {
-    /// Records that a profile is being pushed, and returns the unique name that identifies it in query results.
-    pub(crate) fn record_push(&mut self, world: &World, tenant: &str, number: u32, service: &'static str) -> String {
-        let mut matching = self.deletes.iter().filter(|(delete, _)| delete.matches(tenant, number, service));
-        let may_be_deleted = matching.any(|(delete, _)| !delete.has_stored(world, "fence.json"));
-        let name = format!("{tenant}-{number}");
-        let state = FrameState { number, service, may_be_deleted, ..FrameState::default() };
-        self.frames.entry(tenant.to_owned()).or_default().insert(name.clone(), state);
-        name
+    /// Records that a profile is being pushed, for the first time or again.
+    pub(crate) fn record_push(&mut self, world: &World, tenant: &str, number: u32, service: &'static str) -> Attempt {
+        let name = name_profile(tenant, number);
+        let mut may_be_deleted = false;
+        for (delete, removed) in &mut self.deletes {
+            may_be_deleted |= delete.matches(tenant, number, service) && !delete.has_stored(world, "fence.json");
+            // No server can tell a retry that follows a delete from a new push.
+            removed.retain(|removed| *removed != name);
+        }
+        let new = FrameState { number, service, ..FrameState::default() };
+        let state = self.frames.entry(tenant.to_owned()).or_default().entry(name.clone()).or_insert(new);
+        state.may_be_deleted |= may_be_deleted;
+        state.open_attempts += 1;
+        Attempt { name, outlasts_deletes: (!may_be_deleted).then_some(self.deletes.len()) }
+    }
+
+    /// Whether an attempt to push each of these profiles was acknowledged.
+    pub(crate) fn is_acknowledged(&self, tenant: &str, names: &[String]) -> bool {
+        let Some(frames) = self.frames.get(tenant) else { return false };
+        names.iter().all(|name| frames.get(name).is_some_and(|state| state.acknowledged))
     }
 
     pub(crate) fn record_delete(&mut self, delete: Delete) {
@@ -66,7 +89,7 @@ impl Ledger {
         for (name, state) in self.frames.get_mut(delete.tenant).into_iter().flatten() {
             if delete.matches(delete.tenant, state.number, state.service) {
                 state.may_be_deleted = true;
-                acknowledged.extend(state.acknowledged.then(|| name.clone()));
+                acknowledged.extend((state.open_attempts == 0).then(|| name.clone()));
             }
         }
         self.deletes.push((delete, acknowledged));
@@ -83,11 +106,14 @@ impl Ledger {
         stored.find(|(delete, _)| !delete.has_stored(world, last_object(delete))).map(|(delete, _)| delete.clone())
     }
 
-    pub(crate) fn record_outcome(&mut self, tenant: &str, frame: &str, acknowledged: bool) {
+    pub(crate) fn record_outcome(&mut self, tenant: &str, attempt: &Attempt, acknowledged: bool) {
         if acknowledged {
             self.acknowledged += 1;
-            if let Some(state) = self.frames.get_mut(tenant).and_then(|frames| frames.get_mut(frame)) {
+            if let Some(state) = self.frames.get_mut(tenant).and_then(|frames| frames.get_mut(&attempt.name)) {
                 state.acknowledged = true;
+                state.open_attempts -= 1;
+                // A deleted profile that is pushed again must be stored again.
+                state.may_be_deleted &= attempt.outlasts_deletes != Some(self.deletes.len());
             }
         } else {
             self.refused += 1;
@@ -102,7 +128,8 @@ impl Ledger {
     /// has acknowledged.
     pub(crate) fn expected(&self, world: &World, tenant: &str, include_seen: bool) -> ExpectedFrames {
         let frames = self.frames.get(tenant).into_iter().flatten();
-        let is_owed = |state: &FrameState| state.acknowledged || (include_seen && state.seen);
+        let is_owed =
+            |state: &FrameState| !state.may_be_deleted && (state.acknowledged || (include_seen && state.seen));
         let present = frames.filter(|(_, state)| is_owed(state)).map(|(name, _)| name.clone()).collect();
         let rewritten = self.deletes.iter().filter(|(delete, _)| delete.has_stored(world, "rewritten.json"));
         ExpectedFrames { present, absent: rewritten.flat_map(|(_, frames)| frames.clone()).collect() }
@@ -127,7 +154,8 @@ impl Ledger {
                 if self.has_mistake { DATA_LOSS_PREFIX } else { "P1" }
             ));
         }
-        for name in expected.absent.iter().filter(|name| found.contains_key(*name)) {
+        let is_still_deleted = |name: &&String| self.deletes.iter().any(|(_, removed)| removed.contains(name));
+        for name in expected.absent.iter().filter(|name| found.contains_key(*name)).filter(is_still_deleted) {
             // After a simulated operator mistake, deleted profiles may reappear for a while: a process reads an older catalog until it
             // notices that commits were lost. So start the message with `P9` in that case. The prefix marks a failure that counts only if
             // it persists until the end of the run.

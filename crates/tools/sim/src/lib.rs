@@ -20,6 +20,7 @@ mod report;
 mod wiring;
 mod delete;
 mod ledger;
+mod agent;
 mod plant;
 mod plan;
 mod sickness;

@@ -48,11 +48,13 @@ pub enum PlantedBug {
     MissingMark,
     /// An ingester answers for every block that it was ever offered, even if a merge or a delete has replaced it since.
     AnswerForReplacedBlocks,
+    /// An ingester does not say which rows it has counted, so the querier cannot find the retries that another one has stored too.
+    HeadIsNotCompared,
 }
 
 impl PlantedBug {
     /// All variants except [`Self::Nothing`].
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::AcknowledgeBeforeDurable,
         Self::CommitWithoutCovered,
         Self::IgnoreWatermarks,
@@ -61,6 +63,7 @@ impl PlantedBug {
         Self::RetentionWithoutGrace,
         Self::MissingMark,
         Self::AnswerForReplacedBlocks,
+        Self::HeadIsNotCompared,
     ];
 
     pub(crate) fn retention_grace(self) -> Duration {
@@ -101,7 +104,7 @@ impl PlantedBug {
 
     pub(crate) fn wrap_ingester(self, ingester: Arc<dyn IngesterApi>) -> Arc<dyn IngesterApi> {
         match self {
-            Self::IgnoreWatermarks | Self::AnswerForReplacedBlocks => {
+            Self::IgnoreWatermarks | Self::AnswerForReplacedBlocks | Self::HeadIsNotCompared => {
                 Arc::new(PlantedIngester { inner: ingester, plant: self, offered: Mutex::default() })
             }
             _ => ingester,
@@ -288,6 +291,11 @@ impl IngesterAppendApi for PlantedIngester {
 #[async_trait]
 impl IngesterQueryApi for PlantedIngester {
     async fn query(&self, mut request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+        if self.plant == PlantedBug::HeadIsNotCompared {
+            let mut answer = self.inner.query(request).await?;
+            answer.stats.head = None;
+            return Ok(answer);
+        }
         if self.plant == PlantedBug::IgnoreWatermarks {
             request.watermarks.clear();
         } else {

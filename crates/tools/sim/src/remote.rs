@@ -158,12 +158,17 @@ impl RemoteIngester {
         what: &'static str,
         handle: impl FnOnce(Arc<dyn IngesterApi>) -> F + Send + 'static,
     ) -> Result<T, StatusError> {
-        let handle = |service: PeerApis| async move {
-            match service.ingester {
-                Some(ingester) => handle(ingester).await,
-                None => Err(StatusError::unavailable(
+        let handle = move |service: PeerApis| async move {
+            let (Some(ingester), Some((_, clock))) = (service.ingester, service.ring) else {
+                return Err(StatusError::unavailable(
                     "the simulated process that received this request is still starting: try again",
-                )),
+                ));
+            };
+            // The real server also gives up after the caller's timeout. A write to the log that has begun still goes on.
+            tokio::select! {
+                biased;
+                () = clock.sleep(TIMEOUT) => Err(StatusError::unavailable(format!("the simulated {what} timed out"))),
+                answer = handle(ingester) => answer,
             }
         };
         self.remote.call(what, &self.to, &self.address, handle).await

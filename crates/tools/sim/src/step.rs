@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use crate::agent::AgentPush;
 use crate::mistake::Mistake;
 use crate::sickness::LinkFault;
 
@@ -23,6 +24,10 @@ pub(crate) enum Step {
         front: String,
         tenant: &'static str,
         frames: Vec<(u32, &'static str)>,
+    },
+    /// An agent gives up waiting for the response to a push. It sends the push again, unless it has got an acknowledgement.
+    TimeOut {
+        push: AgentPush,
     },
     Query {
         front: String,

@@ -170,6 +170,12 @@ impl ProcessContext {
             small_flush_interval: Duration::from_secs(30),
             // With the short time, ingesters often refuse outdated plans. With the long one, they answer for their blocks.
             retain_after_commit: Duration::from_secs(if self.world.seed() % 5 == 4 { 4 } else { 90 }),
+            // With few ids, an ingester does not recognise many of the retries that it gets.
+            dedup_ids_max: if self.world.seed().is_multiple_of(3) {
+                2
+            } else {
+                IngesterConfig::default().dedup_ids_max
+            },
             ..IngesterConfig::default()
         };
         let deps = IngesterDeps {

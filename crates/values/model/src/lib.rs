@@ -24,6 +24,7 @@ pub mod json_repair;
 pub mod selector;
 pub mod sample_ids;
 pub mod rows;
+pub mod row_origin;
 pub mod process;
 pub mod sender;
 pub mod series_properties;

@@ -14,3 +14,4 @@ pub mod coverage;
 pub mod function_series;
 pub mod function_index;
 pub mod heatmap;
+pub mod copies;

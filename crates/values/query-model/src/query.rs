@@ -88,6 +88,7 @@ impl Query {
             | Kind::Coverage(_)
             | Kind::CallTree(_)
             | Kind::Table(_)
+            | Kind::RowList(_)
             | Kind::Pprof(_) => query.selection.range = range,
         }
         Some(query)

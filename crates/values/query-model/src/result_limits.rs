@@ -92,6 +92,17 @@ impl ResultSizeLimits {
         )
     }
 
+    /// Fails with `resource_exhausted` if `count` series and profile ids exceed [`points`](Self::points).
+    pub(crate) fn check_compared_row_count(&self, count: usize) -> Result<(), StatusError> {
+        check(count, self.points, || {
+            format!(
+                "{} profiles that may have been pushed twice, and must be compared: shorten the range, select fewer services by \
+                 service_name, or wait until the compactor has merged their blocks",
+                self.points
+            )
+        })
+    }
+
     /// Fails with `resource_exhausted` if `count` exceeds [`dots`](Self::dots), the limit on profiles or spans in a heatmap.
     pub fn check_heatmap_dot_count(&self, count: usize) -> Result<(), StatusError> {
         check(count, self.dots, || {

@@ -7,6 +7,7 @@ use flamelake_model::process::ProcessFilter;
 use flamelake_model::selector::Selector;
 use flamelake_model::{ProfileId, ProfileType, TimeRange, TimestampMs, TimestampNs};
 
+use crate::copies::CopyFilter;
 use crate::stack_filter::StackFilter;
 
 /// Selects profiles by type, labels and time.
@@ -67,6 +68,8 @@ pub struct SampleFilter {
     /// If true, neighbouring addresses without a name that are in the same binary become one frame, which is named after the binary. That
     /// happens after the stack filter. Exports ignore this field.
     pub joins_addresses: bool,
+    /// Hides the profiles that the query reads from another source. Only the querier sets it, and only for a source that needs it.
+    pub copies: Option<Arc<CopyFilter>>,
 }
 
 impl SampleFilter {

@@ -73,18 +73,24 @@ async fn copies_meet_although_one_is_in_a_small_head_that_ends_on_another_day() 
     cluster.server("leaving").stop().await?;
     push_cpu(&front, "shop", "main;work 1", repeated_ns).await?;
     push_cpu(&front, "shop", "main;work 10", now_ns()).await?;
-    wait_until("one copy is left", async || Ok(total(&front).await? == 11)).await?;
+    ensure!(total(&front).await? == 11);
+    wait_until("a merge has dropped a copy", async || {
+        let merged = cluster.server("front").client().get_text("/metrics").await?;
+        Ok(merged.contains(r#"flamelake_compactor_merged_rows_total{kind="duplicate"} 1"#))
+    })
+    .await?;
+    ensure!(total(&front).await? == 11);
     cluster.expect_no_repairs()
 }
 
 #[tokio::test]
-async fn a_flush_keeps_one_copy_of_a_profile_whose_id_was_forgotten() -> anyhow::Result<()> {
+async fn a_head_keeps_one_copy_of_a_profile_whose_id_was_forgotten() -> anyhow::Result<()> {
     let server = Server::start(options_for_old_profiles().flag("ingester.dedup-ids-max=1")).await?;
     let time_ns = now_ns();
     for stack in ["main;a 1", "main;b 10", "main;a 1"] {
         push_cpu(&server.client(), "shop", stack, time_ns).await?;
     }
-    ensure!(total(&server.client()).await? == 12);
+    ensure!(total(&server.client()).await? == 11);
     server.flush().await?;
     ensure!(total(&server.client()).await? == 11);
     Ok(())

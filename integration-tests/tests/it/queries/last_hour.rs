@@ -68,7 +68,7 @@ async fn a_search_does_not_find_the_functions_of_deleted_profiles() -> anyhow::R
 }
 
 #[tokio::test]
-async fn a_cluster_counts_a_retry_once_after_the_merge_and_loses_nothing_with_an_ingester() -> anyhow::Result<()> {
+async fn a_cluster_counts_a_retry_once_and_loses_nothing_with_an_ingester() -> anyhow::Result<()> {
     const INGESTERS: [&str; 2] = ["ingester-0", "ingester-1"];
     let roles = [(INGESTERS[0], "ingester"), ("front", "distributor,querier,store-gateway")];
     let Some(mut cluster) = Cluster::start("last_hour", options(), &roles).await? else { return Ok(()) };
@@ -85,9 +85,6 @@ async fn a_cluster_counts_a_retry_once_after_the_merge_and_loses_nothing_with_an
     ensure!(total(&client).await? == once, "the block must answer in place of its ingester");
     wait_until("the retry", async || Ok(push_cpu(&client, "shop", "retried 1", time_ns).await.is_ok())).await?;
     cluster.flush(&INGESTERS[1..]).await?;
-    ensure!(total(&client).await? == 2 * once, "two blocks have the profile");
-
-    let merging = ["compactor.compaction-interval=100ms", "compactor.blocks-per-merge-max=2"];
-    cluster.add_with_flags("compactor", "compactor", &merging).await?;
-    wait_until("the merge", async || Ok(total(&client).await? == once)).await
+    ensure!(total(&client).await? == once, "two blocks have the profile");
+    Ok(())
 }

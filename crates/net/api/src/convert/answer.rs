@@ -14,6 +14,7 @@ use flamelake_query_model::query::{
 use prost::Message as _;
 
 use super::bytes16;
+use super::copies::{decode_source_rows, encode_source_rows};
 use super::whole_trees::{decode_trees, encode_trees};
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_result as kind;
@@ -107,6 +108,7 @@ fn encode_result(result: PartialResult) -> v1::PartialResult {
             SentSums::Trees(trees, known) => kind::Result::Trees(encode_trees(&trees, &known)),
             SentSums::Whole(tree) => kind::Result::Tree(tree.encode().into()),
         },
+        PartialResult::Rows(rows) => kind::Result::RowList(kind::RowList { sources: encode_source_rows(&rows) }),
         PartialResult::Table(table) => kind::Result::Table(table.into()),
         PartialResult::Pprof(pprof) => kind::Result::Pprof(pprof.into()),
         PartialResult::TimeSeries(series) => kind::Result::TimeSeries(kind::TimeSeriesList {
@@ -148,6 +150,7 @@ fn decode_result(result: v1::PartialResult, asked: Kind) -> Result<PartialResult
             let demand = if let Kind::CallTree(tree) = asked { tree.demand } else { TopKDemand::default() };
             PartialResult::Sums(Box::new(decode_trees(trees, demand)?))
         }
+        kind::Result::RowList(list) => PartialResult::Rows(decode_source_rows(list.sources)?),
         kind::Result::Table(table) => PartialResult::Table(table.try_into()?),
         kind::Result::Pprof(bytes) => PartialResult::Pprof(bytes.into()),
         kind::Result::TimeSeries(list) => PartialResult::TimeSeries(
@@ -258,6 +261,7 @@ impl From<QueryStats> for v1::QueryStats {
             excluded: stats.excluded,
             ring_epoch: stats.ring_epoch,
             head_start_ns: stats.head_start.map(|start| start.0),
+            head: stats.head.as_ref().map(Into::into),
             time_since_delete_ms: stats.time_since_delete.map(|time| time.as_millis() as u64),
             answered_blocks: stats.answered_blocks,
         }
@@ -272,6 +276,7 @@ impl From<v1::QueryStats> for QueryStats {
             excluded: stats.excluded,
             ring_epoch: stats.ring_epoch,
             head_start: stats.head_start_ns.map(TimestampNs),
+            head: stats.head.map(Into::into),
             time_since_delete: stats.time_since_delete_ms.map(std::time::Duration::from_millis),
             answered_blocks: stats.answered_blocks,
         }

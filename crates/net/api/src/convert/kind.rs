@@ -43,6 +43,9 @@ pub(super) fn encode_with_kind(query: &Query) -> v1::PartialQuery {
             demand: (!demand.requests_all_nodes()).then(|| demand.into()),
             whole: demand.whole.as_ref().map(Into::into),
         }),
+        Kind::RowList(kind) => {
+            Sent::RowList(sent::RowList { spans: kind.spans.iter().map(Into::into).collect(), with_ids: kind.with_ids })
+        }
         Kind::Table(kind) => Sent::Table(kind.into()),
         Kind::FunctionSeries(kind) => Sent::FunctionSeries(kind.into()),
         Kind::Pprof(kind) => Sent::Pprof(sent::Pprof {
@@ -84,6 +87,9 @@ pub(super) fn decode_kind(sent: Sent) -> Result<Kind, StatusError> {
         Sent::Tree(sent::Tree { demand, whole }) => {
             let demand = demand.map(TopKDemand::try_from).transpose()?.unwrap_or_default();
             kind::CallTree { demand: TopKDemand { whole: whole.map(Into::into), ..demand } }.into()
+        }
+        Sent::RowList(sent::RowList { spans, with_ids }) => {
+            kind::RowList { spans: spans.iter().map(Into::into).collect(), with_ids }.into()
         }
         Sent::Table(table) => kind::Table::try_from(table)?.into(),
         Sent::FunctionSeries(sent::FunctionSeries { group_by, step_ms, functions }) => {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use flamelake_model::function_selector::FunctionRegex;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{ProfileId, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
+use flamelake_query_model::copies::CopyFilter;
 use flamelake_query_model::query::{self, Query, SampleFilter, Selection};
 use flamelake_query_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
@@ -145,6 +146,7 @@ impl From<&SampleFilter> for v1::SampleFilter {
             through: filter.through.clone(),
             leaf_skips: filter.leaf_skips.iter().map(|regex| regex.as_str().to_owned()).collect(),
             joins_addresses: filter.joins_addresses,
+            copies: filter.copies.as_deref().map(v1::CopyFilter::from),
         }
     }
 }
@@ -160,6 +162,7 @@ impl TryFrom<v1::SampleFilter> for SampleFilter {
             trace_ids: filter.trace_ids.iter().map(|id| bytes16(id)).collect::<Result<_, _>>()?,
             call_site: filter.call_site,
             stacks: None,
+            copies: filter.copies.map(CopyFilter::try_from).transpose()?.map(Arc::new),
             joins_addresses: filter.joins_addresses,
             processes: filter.processes.map(|processes| Arc::new(processes.into())),
             within: within.transpose().map_err(|error| StatusError::from_error_with_code(&error))?,

@@ -13,9 +13,13 @@ use flamelake_call_tree::tree::Tree;
 use flamelake_model::function_selector::{FunctionRegex, FunctionSelector};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
 use flamelake_model::push_summary::PushSummary;
+use flamelake_model::row_origin::{LogHash, RowOrigin};
 use flamelake_model::selector::Selector;
 use flamelake_model::sender::SenderKind;
 use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs, TimestampNs};
+use flamelake_query_model::copies::{
+    CopyFilter, HeadContents, ListedRows, LogEnd, RowSpan, SeriesHash, ServiceHash, SourceRows,
+};
 use flamelake_query_model::coverage::{Coverage, GroupTotals, ProcessCoverage};
 use flamelake_query_model::function_index::{FunctionOccurrence, FunctionSearchResult};
 use flamelake_query_model::function_series::{
@@ -53,12 +57,30 @@ fn filter() -> SampleFilter {
         within: Some(TimeRange::new(TimestampMs(-3), TimestampMs(6)).unwrap()),
         through: Some("f".to_owned()),
         joins_addresses: true,
+        copies: Some(CopyFilter { head_ends: head_contents().ends, copies: source_rows() }.into()),
         leaf_skips: vec![flamelake_model::function_selector::FunctionRegex::new("run.*").unwrap()],
         processes: Some(std::sync::Arc::new(ProcessFilter {
             sample_labels: sample_labels(),
             ranges: [(u64::MAX, vec![(i64::MIN, 4), (9, i64::MAX)])].into(),
         })),
     }
+}
+
+fn row_span(series: Option<SeriesHash>) -> RowSpan {
+    RowSpan { service: ServiceHash(u32::MAX), series, range: TimeRange::half_open(-3, 6) }
+}
+
+fn source_rows() -> Vec<SourceRows> {
+    let rows = ListedRows { span: row_span(Some(SeriesHash(0))), ids: vec![ProfileId([1; 16]), ProfileId([2; 16])] };
+    vec![SourceRows { source: "head".to_owned(), rows: vec![rows] }]
+}
+
+fn head_contents() -> HeadContents {
+    let log = LogHash::new("one/e");
+    let late = RowOrigin { margin_ms: 9, ..RowOrigin::unknown(TimeRange::half_open(-3, 6)) };
+    let new = RowOrigin { log: Some(log), routes: 5, ..RowOrigin::unknown(TimeRange::half_open(7, 8)) };
+    let origins = vec![(ServiceHash(1), new), (ServiceHash(2), new), (ServiceHash(1), late)];
+    HeadContents { ends: vec![LogEnd { log, segment: 3 }], origins }
 }
 
 fn sample_labels() -> SampleLabelNamesByService {
@@ -130,6 +152,7 @@ fn queries() -> Vec<Query> {
         .with_filter(filter()),
         table_query(false),
         table_query(true),
+        Query::new(selection(), kind::RowList { spans: vec![row_span(None)], with_ids: true }),
         Query::new(
             selection(),
             kind::Pprof {
@@ -225,6 +248,7 @@ fn results() -> Vec<PartialResult> {
         PartialResult::Functions(function_index()),
         PartialResult::Heatmap(vec![dots(true), dots(false)]),
         PartialResult::Coverage(coverage()),
+        PartialResult::Rows(source_rows()),
         PartialResult::TimeSpan(None),
         PartialResult::TimeSpan(Some(TimeRange::covering(TimestampNs(-1), TimestampNs(1)))),
     ]
@@ -323,6 +347,7 @@ fn answer(result: PartialResult) -> PartialAnswer {
             profiles: 2,
             excluded: vec!["X: cut".to_owned()],
             ring_epoch: 7,
+            head: Some(head_contents()),
             head_start: Some(flamelake_model::TimestampNs(-5)),
             time_since_delete: Some(std::time::Duration::from_millis(7)),
             answered_blocks: vec!["01JD00000000000000000000AA".to_owned()],

@@ -25,12 +25,15 @@ impl Compactor {
         // First add any stored blocks that the catalog lacks. The delete request applies to the log positions that the catalog records now,
         // so it would otherwise miss the rows of those blocks.
         let (_, state) = self.deps.catalog.rebuild_from_stored_blocks(tenant).await?;
+        // A flush also makes an ingester forget the ids of the tenant's profiles, so that a deleted one can be pushed again. This one covers
+        // the profiles that have reached a block since the first.
+        self.flush_ingesters(tenant).await?;
         folder
             .put_or_get(&LogPositionsAtDeleteStart::new(self.now_ms(), state.version, state.last_flushed_segments()))
             .await
     }
 
-    /// Makes every ingester write the tenant's rows into blocks, and start new symbol tables for it.
+    /// Makes every ingester write the tenant's rows into blocks, start new symbol tables for it, and forget the ids of its profiles.
     pub(super) async fn flush_ingesters(&self, tenant: &TenantId) -> Result<(), ProfileDeletionError> {
         let members = self.deps.ingesters.all_ingesters();
         let flushed = join_all(members.iter().map(|member| member.api.flush(Some(tenant.clone())))).await;

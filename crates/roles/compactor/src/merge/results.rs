@@ -4,7 +4,7 @@
 //! blocks must cover exactly what the source blocks covered, including parts without rows. Otherwise a catalog repair could not tell an
 //! empty part from a lost one. So an empty shard still gets a block, and an empty time period is assigned to the neighbouring block.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_block::meta::{BlockMeta, FIRST_BLOCK_VERSION, RowTimeBounds, Ulid, WriteAheadLogRange};
 use flamelake_block::partition::InMemoryPartition;
@@ -14,6 +14,7 @@ use flamelake_block::writer::{
     BlockProvenance, BlockWriter, FinishedBlock, PartitionInProgress, ShardMetadata, UploadPart, WriteError,
 };
 use flamelake_model::TenantId;
+use flamelake_model::row_origin::RowOrigin;
 use flamelake_runtime::spawn_blocking;
 
 use super::rows::UsedStacks;
@@ -134,7 +135,10 @@ impl ResultBlocks {
         let periods: Vec<RowTimeBounds> = self.parts.iter().map(|part| part.period).collect();
         let empty_time_ns = sources.iter().map(|reader| reader.meta().max_time_ns).max().unwrap_or_default();
         let mut blocks = Vec::new();
-        for Part { ulid, level, shard, period, writer, .. } in self.parts {
+        // Hourly sums have no ids that a query could compare.
+        let origins = if self.is_hourly { BTreeMap::new() } else { join_origins(sources) };
+        for Part { ulid, level, shard, period, mut writer, .. } in self.parts {
+            writer.set_origins(&origins);
             let mut identity =
                 BlockProvenance { ulid, tenant: tenant.clone(), level, log_ranges: Vec::new(), sources: Vec::new() };
             for source in sources {
@@ -173,6 +177,18 @@ impl ResultBlocks {
             joins
         });
     }
+}
+
+/// Lists the origins of each service's rows in all source blocks.
+fn join_origins(sources: &[BlockReader]) -> BTreeMap<&str, Vec<RowOrigin>> {
+    let mut by_service = BTreeMap::<&str, Vec<RowOrigin>>::new();
+    for partition in sources.iter().flat_map(|source| &source.meta().partitions).filter(|part| part.profiles > 0) {
+        let origins = by_service.entry(&partition.service_name).or_default();
+        for origin in partition.list_origins() {
+            origin.add_to(origins);
+        }
+    }
+    by_service
 }
 
 /// Returns the write-ahead log ranges that one result block inherits from the block `source`. `periods` are the time periods of all result

@@ -540,6 +540,7 @@ fn text(result: PartialResult) -> Vec<String> {
         PartialResult::Heatmap(all) => all.into_iter().map(|dots| format!("{dots:?}")).collect(),
         PartialResult::Coverage(all) => vec![format!("{all:?}")],
         PartialResult::TimeSpan(span) => vec![format!("{span:?}")],
+        PartialResult::Rows(rows) => vec![format!("{rows:?}")],
     }
 }
 

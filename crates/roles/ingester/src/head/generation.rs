@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use flamelake_model::row_origin::RowOrigin;
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::selector::Selector;
 use flamelake_model::{LabelInterner, Labels, empty_profile, label_name};
@@ -93,6 +94,7 @@ pub(crate) struct PartitionHead {
     pub(crate) profile_types: BTreeSet<Arc<str>>,
     pub(crate) min_time_ns: i64,
     pub(crate) max_time_ns: i64,
+    pub(crate) origins: Vec<RowOrigin>,
 }
 
 /// Buffers of [`PartitionHead::append`], reused from frame to frame.
@@ -123,6 +125,7 @@ impl PartitionHead {
             profile_types: BTreeSet::new(),
             min_time_ns: i64::MAX,
             max_time_ns: i64::MIN,
+            origins: Vec::new(),
         }
     }
 
@@ -308,6 +311,12 @@ impl Generation {
         let heads = self.partitions.range((Arc::from(only.unwrap_or_default()), 0)..).map(|(_, head)| head);
         let heads = heads.take_while(move |head| only.is_none_or(|only| only == &*head.service_name));
         heads.filter(|head| selector.may_match_series_with_label(label_name::SERVICE_NAME, &head.service_name))
+    }
+
+    /// Lists the partitions of one service.
+    pub(crate) fn partitions_of<'a>(&'a self, service: &'a str) -> impl Iterator<Item = &'a PartitionHead> {
+        let heads = self.partitions.range((Arc::from(service), 0)..).map(|(_, head)| head);
+        heads.take_while(move |head| &*head.service_name == service)
     }
 
     pub(crate) fn count_rows(&self) -> u64 {

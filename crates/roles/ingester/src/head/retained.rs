@@ -21,7 +21,7 @@ pub(super) struct RetainedFlush {
 }
 
 impl RetainedFlush {
-    fn raise_watermarks(&self, watermarks: &mut BTreeMap<String, u64>) {
+    pub(super) fn raise_watermarks(&self, watermarks: &mut BTreeMap<String, u64>) {
         for generation in &self.generations {
             if watermarks.get(&generation.log).is_none_or(|watermark| *watermark < generation.to) {
                 watermarks.insert(generation.log.clone(), generation.to);
@@ -40,7 +40,7 @@ impl TenantHead {
         version: u64,
         now: Duration,
     ) {
-        // A block has some of these rows, and no others. It lacks those that another process has committed, and late retries.
+        // A block has some of these rows, and no others. It lacks those that another process has committed.
         let rows: u64 = generations.iter().map(|generation| generation.count_rows()).sum();
         let block = block.filter(|block| block.profile_count() == rows).map(|block| block.ulid.to_string());
         memory.retain(generations.iter().map(|generation| generation.bytes).sum());

@@ -6,9 +6,9 @@ use std::hint::black_box;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
-use flamelake_model::Labels;
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::series_properties::SeriesProperties;
+use flamelake_model::{Labels, ProfileId};
 use flamelake_pprof::reader::ProtobufReader;
 use flamelake_query_engine::CacheKey;
 
@@ -40,6 +40,15 @@ pub(crate) struct Chunk {
     pub(crate) spans: Vec<u64>,
     /// The trace id of each sample. Empty if no profile of the chunk has trace ids.
     pub(crate) traces: Vec<[u8; 16]>,
+}
+
+/// The log segments whose rows a query reads.
+#[derive(Clone, Copy, Debug, Hash)]
+pub(crate) struct SegmentRange {
+    /// The rows up to this segment are read from blocks. 0 = no rows are skipped.
+    pub(crate) above: u64,
+    /// The rows after this segment have arrived since the query began.
+    pub(crate) last: Option<u64>,
 }
 
 /// The samples that one profile adds to one series, sorted by stack id.
@@ -210,11 +219,24 @@ impl SeriesHead {
         within.fold([i64::MAX, i64::MIN], widen)
     }
 
-    /// Calls `run` for each stretch of adjacent profiles that are within `times`, and come from a log segment after `above`.
+    /// Whether the series has the profile `id` within `times`.
+    pub(crate) fn contains(&self, id: ProfileId, times: &RangeInclusive<i64>) -> bool {
+        let has_id = |chunk: &Arc<Chunk>| {
+            let mut rows = &chunk.profiles[..];
+            if self.is_in_order {
+                rows = &rows[rows.partition_point(|row| row.time_ns < *times.start())..];
+                rows = &rows[..rows.partition_point(|row| row.time_ns <= *times.end())];
+            }
+            rows.iter().any(|row| row.id == id)
+        };
+        self.overlaps(times) && self.chunks.iter().any(has_id)
+    }
+
+    /// Calls `run` for each stretch of adjacent profiles that are within `times`, and come from one of `segments`.
     pub(crate) fn for_each_run(
         &self,
         times: RangeInclusive<i64>,
-        above: u64,
+        segments: SegmentRange,
         mut run: impl FnMut(&Chunk, Range<usize>),
     ) {
         if !self.overlaps(&times) {
@@ -222,11 +244,13 @@ impl SeriesHead {
         }
         let is_all_within = self.is_within(&times);
         for chunk in &self.chunks {
-            let count = chunk.profiles.len();
             // The profiles of a chunk are in the order of the log.
+            let count =
+                segments.last.map_or(chunk.profiles.len(), |last| chunk.seqs.partition_point(|seq| *seq <= last));
+            let above = segments.above;
             let mut at = if above == 0 { 0 } else { chunk.seqs.partition_point(|seq| *seq <= above) };
             while at < count {
-                let within = chunk.profiles[at..].iter().take_while(|row| times.contains(&row.time_ns));
+                let within = chunk.profiles[at..count].iter().take_while(|row| times.contains(&row.time_ns));
                 let end = if is_all_within { count } else { at + within.count() };
                 if at < end {
                     run(chunk, at..end);
@@ -262,8 +286,6 @@ impl SeriesHead {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::ProfileId;
-
     use super::*;
 
     #[test]

@@ -7,9 +7,11 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use flamelake_api::roles::IngesterQuery;
+use flamelake_model::row_origin::LogHash;
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::{StatusError, TimestampNs};
 use flamelake_query_engine::{CacheKey, PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError};
+use flamelake_query_model::copies::{HEAD, HeadContents, LogEnd, ServiceHash};
 use flamelake_query_model::query::Query;
 use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
 use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
@@ -17,7 +19,7 @@ use hashbrown::{HashMap, HashSet};
 
 use super::TenantHead;
 use super::generation::{Generation, PartitionHead, PartitionSymbols};
-use super::rows::{Chunk, SeriesHead, prefetch};
+use super::rows::{Chunk, SegmentRange, SeriesHead, prefetch};
 
 /// The rows of this many series are prefetched together. They fit into the cache of a core.
 const PREFETCHED_SERIES: usize = 32;
@@ -29,6 +31,8 @@ pub(crate) struct HeadSnapshot {
     pub(crate) start: TimestampNs,
     /// The ids of the offered blocks whose rows are in this snapshot.
     pub(crate) answered_blocks: Vec<String>,
+    /// Describes the rows that are in no block of the query.
+    pub(crate) contents: HeadContents,
     descriptions: OnceLock<Vec<PartitionInfo>>,
 }
 
@@ -73,8 +77,7 @@ struct Place {
 struct Piece {
     series: Arc<Vec<SeriesHead>>,
     revision: u64,
-    /// Rows up to this log segment are read from blocks, so they are skipped here. 0 = no rows are skipped.
-    above: u64,
+    segments: SegmentRange,
     listed: OnceLock<Vec<u32>>,
 }
 
@@ -88,7 +91,7 @@ impl Piece {
 
 impl TenantHead {
     /// Takes a snapshot of the rows after the request's watermarks, and of the offered blocks that are still in memory. Returns `None` if
-    /// the watermarks are outdated.
+    /// the watermarks are outdated, or if the head lacks rows that it had for an earlier answer.
     pub(crate) fn snapshot(&self, request: &IngesterQuery) -> Option<HeadSnapshot> {
         let watermarks: HashMap<_, _> = request.watermarks.iter().map(|mark| (&mark.log, mark.through)).collect();
         let through = |log: &String| watermarks.get(log).copied().unwrap_or_default();
@@ -101,7 +104,7 @@ impl TenantHead {
             return None;
         }
         for generation in state.open.values() {
-            builder.add_rows_above(generation, through(&generation.log));
+            builder.add_unflushed_rows(generation, through(&generation.log));
         }
         let flushing = state.flushing.clone();
         let retained = state.retained.clone();
@@ -109,19 +112,23 @@ impl TenantHead {
         drop(state);
 
         for generation in &flushing {
-            builder.add_rows_above(generation, through(&generation.log));
+            builder.add_unflushed_rows(generation, through(&generation.log));
         }
         for flush in retained {
             let answered = flush.block.as_ref().filter(|block| offered.contains(block));
             builder.snapshot.answered_blocks.extend(answered.cloned());
             for generation in &flush.generations {
-                builder.add_rows_above(generation, if answered.is_some() { 0 } else { through(&generation.log) });
+                if answered.is_some() {
+                    builder.add_rows(generation, SegmentRange { above: 0, last: None });
+                } else {
+                    builder.add_unflushed_rows(generation, through(&generation.log));
+                }
                 if flush.block.is_some() && answered.is_none() {
                     builder.lower_start(generation);
                 }
             }
         }
-        Some(builder.snapshot)
+        builder.finish()
     }
 }
 
@@ -148,21 +155,60 @@ impl<'a> SnapshotBuilder<'a> {
         self.snapshot.start = times.fold(self.snapshot.start, TimestampNs::min);
     }
 
-    /// Adds the rows of the log segments after `through`.
-    fn add_rows_above(&mut self, generation: &Generation, through: u64) {
+    /// The ends that an earlier answer has reported, if the query must read the same rows.
+    fn wanted_ends(&self) -> &'a [LogEnd] {
+        self.query.filter.copies.as_ref().map_or(&[], |copies| &copies.head_ends)
+    }
+
+    /// Adds the rows of the log segments after `through`, and describes them for the querier's search for copies.
+    fn add_unflushed_rows(&mut self, generation: &Generation, through: u64) {
         if generation.to <= through {
             return;
         }
+        let log = LogHash::new(&generation.log);
+        let ends = &mut self.snapshot.contents.ends;
+        match ends.iter_mut().find(|end| end.log == log) {
+            Some(end) => end.segment = end.segment.max(generation.to),
+            None => ends.push(LogEnd { log, segment: generation.to }),
+        }
+        let wanted = self.wanted_ends();
+        let last = (!wanted.is_empty()).then(|| wanted.iter().find(|end| end.log == log).map_or(0, |end| end.segment));
         let above = if through <= generation.from { 0 } else { through };
-        let (from, to) = self.query.scan_time_range();
+        let added = self.add_rows(generation, SegmentRange { above, last });
+        if self.query.reads().has_values() && wanted.is_empty() {
+            for head in added {
+                let service = ServiceHash::new(&head.service_name);
+                self.snapshot.contents.origins.extend(head.origins.iter().map(|origin| (service, *origin)));
+            }
+        }
+    }
+
+    /// Returns the partitions from which it has added rows.
+    fn add_rows<'g>(&mut self, generation: &'g Generation, segments: SegmentRange) -> Vec<&'g PartitionHead>
+    where
+        'a: 'g,
+    {
         let query = self.query;
+        let (from, to) = query.scan_time_range();
+        let mut added = Vec::new();
         for head in generation.select(&query.selection.selector) {
             self.snapshot.start = self.snapshot.start.min(TimestampNs(head.min_time_ns));
             let is_in_range = from.0 <= head.max_time_ns && head.min_time_ns <= to.0;
-            if is_in_range && head.has_rows_above(above) {
-                self.find_or_add_partition(head).add_piece(head, above);
+            if is_in_range && head.has_rows_above(segments.above) {
+                self.find_or_add_partition(head).add_piece(head, segments);
+                added.push(head);
             }
         }
+        added
+    }
+
+    /// A stand-in reads all that is durable, so it can have reported rows that the ingester itself has not added yet.
+    fn finish(self) -> Option<HeadSnapshot> {
+        let ends = &self.snapshot.contents.ends;
+        let is_reached =
+            |wanted: &LogEnd| ends.iter().any(|end| end.log == wanted.log && end.segment >= wanted.segment);
+        let has_all_rows = self.wanted_ends().iter().all(is_reached);
+        has_all_rows.then_some(self.snapshot)
     }
 
     fn find_or_add_partition(&mut self, head: &PartitionHead) -> &mut SnapshotPartition {
@@ -185,6 +231,7 @@ impl HeadSnapshot {
             partitions: Vec::new(),
             start: TimestampNs(i64::MAX),
             answered_blocks: Vec::new(),
+            contents: HeadContents::default(),
             descriptions: OnceLock::new(),
         }
     }
@@ -197,7 +244,7 @@ impl HeadSnapshot {
 #[async_trait]
 impl ProfileSource for HeadSnapshot {
     fn name(&self) -> String {
-        "head".to_owned()
+        HEAD.to_owned()
     }
 
     fn partitions(&self) -> Vec<PartitionInfo> {
@@ -317,7 +364,7 @@ impl SnapshotPartition {
         }
     }
 
-    fn add_piece(&mut self, head: &PartitionHead, above: u64) {
+    fn add_piece(&mut self, head: &PartitionHead, segments: SegmentRange) {
         self.profile_types.extend(head.profile_types.iter().cloned());
         self.min_time_ns = self.min_time_ns.min(head.min_time_ns);
         self.max_time_ns = self.max_time_ns.max(head.max_time_ns);
@@ -325,7 +372,7 @@ impl SnapshotPartition {
         let at = self.pieces.partition_point(|piece| piece.revision < head.revision);
         self.pieces.insert(
             at,
-            Piece { series: Arc::clone(&head.series), revision: head.revision, above, listed: OnceLock::new() },
+            Piece { series: Arc::clone(&head.series), revision: head.revision, segments, listed: OnceLock::new() },
         );
     }
 
@@ -335,7 +382,8 @@ impl SnapshotPartition {
 
     fn describe(&self, part: u32) -> PartitionInfo {
         // The key of a sum names series by their places in the list, so the id must say which series are listed.
-        let contents = self.pieces.iter().map(|piece| (piece.revision, piece.above, piece.list_series_in(&self.range)));
+        let contents =
+            self.pieces.iter().map(|piece| (piece.revision, piece.segments, piece.list_series_in(&self.range)));
         PartitionInfo {
             part,
             rows_id: self
@@ -371,7 +419,7 @@ impl SnapshotPartition {
             for Place { piece, within, .. } in joined.places_of(series) {
                 let piece = &self.pieces[piece as usize];
                 let head = &piece.series[within as usize];
-                head.for_each_run(from.0..=to.0, piece.above, |chunk, rows| run(series, chunk, rows));
+                head.for_each_run(from.0..=to.0, piece.segments, |chunk, rows| run(series, chunk, rows));
             }
         }
     }

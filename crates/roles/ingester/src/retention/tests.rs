@@ -130,7 +130,7 @@ async fn a_plan_without_the_block_is_answered_only_briefly() {
 }
 
 #[tokio::test]
-async fn a_block_without_a_late_retry_is_declined() {
+async fn a_late_retry_of_an_unflushed_profile_is_not_stored() {
     let mut world = World::new(GIB, GIB).await;
     world.push("t", 1).await;
     world.wait(2 * world.shared.config.dedup_window);
@@ -138,9 +138,21 @@ async fn a_block_without_a_late_retry_is_declined() {
     world.push("other", 1).await;
     world.pushes = 0;
     world.push("t", 1).await;
-    assert_eq!(world.ask(&world.plan("t").await).await, Ok((0, 2)));
+    assert_eq!(world.ask(&world.plan("t").await).await, Ok((0, 1)));
     flush_all(&world.shared).await.unwrap();
-    assert_eq!(world.ask(&world.plan("t").await).await, Ok((0, 0)));
+    assert_eq!(world.ask(&world.plan("t").await).await, Ok((1, 1)));
+}
+
+#[tokio::test]
+async fn a_plan_that_would_read_two_copies_from_one_head_is_refused() {
+    let mut world = World::new(GIB, GIB).await;
+    world.push("t", 1).await;
+    let older = world.plan("t").await;
+    flush_all(&world.shared).await.unwrap();
+    world.shared.dedup.forget_tenant(&older.tenant);
+    world.pushes = 0;
+    world.push("t", 1).await;
+    assert_eq!(world.ask(&older).await, Err(ErrorCode::FailedPrecondition));
 }
 
 #[tokio::test]

@@ -250,12 +250,18 @@ async fn any_layout_gives_the_same_answers() {
     for _ in 0..6 {
         let mut world = World::new().await;
         let mut pushed: Vec<ProfileFrame> = Vec::new();
+        let mut before_restart = 0;
         for number in 0..30 {
             match rng.random_range(0..10) {
                 0 | 1 => world.ingester().flush(None).await.unwrap(),
-                2 => world.restart().await,
-                // A retry, which must be stored only once.
-                3 if !pushed.is_empty() => world.push(&[pushed[rng.random_range(0..pushed.len())].clone()]).await,
+                2 => {
+                    world.restart().await;
+                    before_restart = pushed.len();
+                }
+                // A retry, which must be stored only once. One of a profile from before a restart can be left to the querier.
+                3 if before_restart < pushed.len() => {
+                    world.push(&[pushed[rng.random_range(before_restart..pushed.len())].clone()]).await;
+                }
                 _ => {
                     let frames = vec![random_frame(&mut rng, number * 2), random_frame(&mut rng, number * 2 + 1)];
                     world.push(&frames).await;

@@ -176,6 +176,7 @@ async fn ask_on(
 ) -> Result<Vec<String>, StatusError> {
     let fan_out = FanOut {
         seen_ring: Arc::default(),
+        copies: Arc::default(),
         catalog: Arc::new(catalog),
         ingesters: Arc::new(StandaloneIngester(ClusterMemberClient {
             name: "one".to_owned(),
@@ -378,6 +379,7 @@ async fn ask_ring(known: u64, noted: u64, side: &Arc<FakeSource>) -> Result<usiz
     let ring = AdvancingRing { known: AtomicUsize::new(known as usize), noted, side: Arc::clone(side) };
     let fan_out = FanOut {
         seen_ring: Arc::default(),
+        copies: Arc::default(),
         catalog: Arc::new(AdvancingCatalog { given: AtomicUsize::new(0), last: u64::MAX }),
         ingesters: Arc::new(ring),
         gateways: FakeSource::steady("block"),
@@ -411,6 +413,7 @@ async fn a_background_request_trusts_a_cached_catalog_until_the_ring_changes_or_
         clock: clock.to_shared_clock(),
         failover_timeout: Duration::from_secs(60),
         seen_ring: Arc::default(),
+        copies: Arc::default(),
         metrics: Metrics::register(&Registry::new()),
     };
     let ask_for_version = async |is_background: bool| {
@@ -450,6 +453,7 @@ async fn the_catalog_knows_how_old_blocks_are() {
     let gateways = FakeSource::steady("block");
     let fan_out = FanOut {
         seen_ring: Arc::default(),
+        copies: Arc::default(),
         catalog: Arc::new(AdvancingCatalog { given: AtomicUsize::new(0), last: 1 }),
         ingesters: Arc::new(StandaloneIngester(ClusterMemberClient {
             name: "one".to_owned(),
@@ -523,6 +527,7 @@ async fn bounds_hold_for_the_whole_wherever_its_rows_are() {
         let ingester: Arc<dyn IngesterQueryApi> = Arc::new(Services(recent));
         let fan_out = FanOut {
             seen_ring: Arc::default(),
+            copies: Arc::default(),
             catalog: Arc::new(AdvancingCatalog { given: AtomicUsize::new(0), last: 1 }),
             ingesters: Arc::new(StandaloneIngester(ClusterMemberClient { name: "one".to_owned(), api: ingester })),
             gateways: Arc::new(Services(committed)),
@@ -614,6 +619,7 @@ async fn without_the_bucket_a_query_is_answered_only_if_that_is_certainly_right(
             let api: Arc<dyn IngesterQueryApi> = Arc::new(ReportingIngester(stats));
             let fan_out = FanOut {
                 seen_ring: Arc::default(),
+                copies: Arc::default(),
                 catalog: Arc::new(catalog),
                 ingesters: Arc::new(StandaloneIngester(ClusterMemberClient { name: "one".to_owned(), api })),
                 gateways: FakeSource::steady("block"),

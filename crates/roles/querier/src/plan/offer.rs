@@ -22,7 +22,7 @@ fn is_same_in_memory(reads: Reads<'_>) -> bool {
     match reads {
         // All rows of a service share one symbol table there, so it also has the names of other blocks, even of deleted ones.
         Reads::FunctionNames => false,
-        Reads::Metadata | Reads::Labels { .. } | Reads::Totals | Reads::Pushes(_) => true,
+        Reads::Metadata | Reads::Labels { .. } | Reads::Rows { .. } | Reads::Totals | Reads::Pushes(_) => true,
         Reads::SpanIds | Reads::StacksOfEachProfile | Reads::Sums(_) | Reads::SumsOverTime(_) => true,
     }
 }
@@ -30,17 +30,10 @@ fn is_same_in_memory(reads: Reads<'_>) -> bool {
 impl Plan {
     /// Builds the request for the offered blocks that no ingester has answered for. Returns `None` if there are no such blocks.
     pub(crate) fn request_declined_blocks(&self, answered: &[String]) -> Option<StoreGatewayQuery> {
-        let IngesterQuery { tenant, offered_blocks, query, is_background, memory, .. } = &self.ingesters;
+        let IngesterQuery { offered_blocks, query, .. } = &self.ingesters;
         let answered: HashSet<&String> = answered.iter().collect();
         let offered = offered_blocks.iter().map(|block| &block.id);
         let blocks: Vec<_> = offered.filter(|id| !answered.contains(id)).cloned().collect();
-        (!blocks.is_empty()).then(|| StoreGatewayQuery {
-            tenant: tenant.clone(),
-            blocks,
-            query: query.clone(),
-            exclude_missing: self.exclude_missing,
-            is_background: *is_background,
-            memory: memory.clone(),
-        })
+        (!blocks.is_empty()).then(|| self.request_blocks(blocks, query.clone()))
     }
 }

@@ -77,6 +77,7 @@ fn new_partition(part: u16) -> PartitionMeta {
         profiles: 0,
         samples: 0,
         native_build_ids: Vec::new(),
+        origins: Vec::new(),
         tables: PartitionRowRanges::default(),
     }
 }

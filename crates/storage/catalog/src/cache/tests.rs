@@ -22,6 +22,7 @@ fn block(number: u64, services: u16) -> (Ulid, Arc<BlockMeta>) {
         profiles: 1,
         samples: 1,
         native_build_ids: Vec::new(),
+        origins: Vec::new(),
         tables: Default::default(),
     };
     let meta = BlockMeta {

@@ -126,6 +126,7 @@ fn the_blocks_of_one_flush_are_no_rivals() {
             profiles: 1,
             samples: 1,
             native_build_ids: Vec::new(),
+            origins: Vec::new(),
             tables: Default::default(),
         };
         Arc::new(BlockMeta { partitions: services.map(partition).collect(), ..BlockMeta::clone(&block(text)) })

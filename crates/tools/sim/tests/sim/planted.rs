@@ -10,6 +10,7 @@ const SEEDS: u64 = 1000;
 fn shows(plant: PlantedBug, failure: &str) -> bool {
     match plant {
         PlantedBug::AcknowledgeBeforeDurable | PlantedBug::MissingMark => failure.starts_with("P1"),
+        PlantedBug::HeadIsNotCompared => failure.starts_with("P2"),
         PlantedBug::SweepByAge | PlantedBug::RetentionWithoutGrace => failure.contains("P9: "),
         // The other bugs duplicate rows, or cause queries that never succeed or that report damaged data.
         _ => true,

@@ -16,6 +16,7 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 
 use super::*;
+use crate::copies::{ListedRows, RowSpan, ServiceHash, SourceRows};
 use crate::coverage::{Coverage, GroupTotals, ProcessCoverage};
 use crate::function_index::{FunctionOccurrence, FunctionSearchResult};
 use crate::function_series::TotalOfAllFunctionsAtTime;
@@ -89,6 +90,7 @@ fn queries() -> Vec<Query> {
             },
         ),
         Query::new(selection(), kind::Table { is_by_service: false, functions: FunctionSelector::All }),
+        Query::new(selection(), kind::RowList { spans: Vec::new(), with_ids: true }),
     ]
 }
 
@@ -151,6 +153,11 @@ fn row(query: &Query, rng: &mut StdRng) -> PartialAnswer {
             let processes =
                 vec![ProcessCoverage { labels, sender: Default::default(), summaries, groups, members: Vec::new() }];
             PartialResult::Coverage(Coverage { processes, ..Coverage::new(asked.cell_ms) })
+        }
+        Kind::RowList(_) => {
+            let span = RowSpan { service: ServiceHash(name.into()), series: None, range: TimeRange::default() };
+            let rows = vec![ListedRows { span, ids: vec![profile_id] }];
+            PartialResult::Rows(vec![SourceRows { source: format!("block {pod}"), rows }])
         }
         Kind::TimeSpan(_) => {
             let at = timestamp.to_ns();

@@ -13,6 +13,7 @@ mod call_tree;
 mod table;
 mod function_series;
 mod pprof;
+mod row_list;
 
 use flamelake_model::label_name::TENANT_ID;
 use flamelake_model::{Labels, LabelsBuilder, TenantId, TimeRange, TimestampNs};
@@ -26,6 +27,7 @@ pub use self::label_names::LabelNames;
 pub use self::label_sets::LabelSets;
 pub use self::label_values::LabelValues;
 pub use self::pprof::{GoPgoOptions, Pprof};
+pub use self::row_list::RowList;
 pub use self::table::Table;
 pub use self::time_series::TimeSeries;
 pub use self::time_span::TimeSpan;
@@ -122,6 +124,7 @@ kinds! {
     Table -> Table,
     FunctionSeries -> FunctionSeries,
     Pprof -> Pprof,
+    RowList -> Rows,
 }
 
 /// The stored data that a query needs, from the cheapest to the most expensive. The planner, the limit on samples and the reader
@@ -137,6 +140,11 @@ pub enum Reads<'a> {
     },
     /// The names and files of functions.
     FunctionNames,
+    /// The times of series, also of those without samples.
+    Rows {
+        /// Whether the id of each profile is read too.
+        with_ids: bool,
+    },
     /// The time and the total of each profile.
     Totals,
     /// The time, duration and total of each push, also of a push without samples.
@@ -167,7 +175,7 @@ impl Reads<'_> {
     pub fn has_values(self) -> bool {
         match self {
             Self::Metadata | Self::Labels { .. } | Self::FunctionNames => false,
-            Self::Totals | Self::Pushes(_) => true,
+            Self::Rows { .. } | Self::Totals | Self::Pushes(_) => true,
             Self::SpanIds | Self::StacksOfEachProfile | Self::Sums(_) | Self::SumsOverTime(_) => true,
         }
     }
@@ -176,7 +184,7 @@ impl Reads<'_> {
     pub fn has_samples(self) -> bool {
         match self {
             Self::Metadata | Self::Labels { .. } | Self::FunctionNames => false,
-            Self::Totals | Self::Pushes(_) => false,
+            Self::Rows { .. } | Self::Totals | Self::Pushes(_) => false,
             Self::SpanIds | Self::StacksOfEachProfile | Self::Sums(_) | Self::SumsOverTime(_) => true,
         }
     }

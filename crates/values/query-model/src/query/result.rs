@@ -7,6 +7,7 @@ use flamelake_call_tree::top_k::SumSet;
 use flamelake_call_tree::tree::Tree;
 use flamelake_model::{Labels, StatusError, TimestampNs};
 
+use crate::copies::{HeadContents, SourceRows};
 use crate::coverage::Coverage;
 use crate::function_index::FunctionSearchResult;
 use crate::function_series::FunctionSeriesResult;
@@ -125,6 +126,8 @@ results! {
     FunctionSeries(FunctionSeriesResult),
     /// An uncompressed `google.v1.Profile`. Empty if nothing matched.
     Pprof(Vec<u8>),
+    /// Series and profile ids, sorted by their source.
+    Rows(Vec<SourceRows>),
 }
 
 impl From<Tree> for PartialResult {
@@ -172,6 +175,8 @@ pub struct QueryStats {
     pub head_start: Option<TimestampNs>,
     /// The ids of the offered blocks for which ingesters have answered from their memory. No other member may read them for this query.
     pub answered_blocks: Vec<String>,
+    /// Set in the answer of one ingester, if it has counted unflushed rows. A merged answer does not have it.
+    pub head: Option<HeadContents>,
     /// How long ago a delete of the tenant last called one of the responding ingesters. An older catalog may list deleted profiles.
     pub time_since_delete: Option<std::time::Duration>,
 }
@@ -186,6 +191,7 @@ impl QueryStats {
         self.excluded.dedup();
         self.ring_epoch = self.ring_epoch.max(other.ring_epoch);
         self.head_start = None;
+        self.head = None;
         self.time_since_delete = self.time_since_delete.into_iter().chain(other.time_since_delete).min();
         self.answered_blocks.extend(other.answered_blocks);
     }

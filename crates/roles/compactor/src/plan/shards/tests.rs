@@ -36,6 +36,7 @@ impl Store {
             profiles: 1,
             samples,
             native_build_ids: Vec::new(),
+            origins: Vec::new(),
             tables: Default::default(),
         };
         self.written += 1;
