@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the chart on a real Kubernetes node (scripts/lib/kube-node.sh), and runs the scenarios of kubernetes/installations.py.
-# Arguments, or the variable SCENARIOS, select scenarios: manual, upgrade, single, trial, cluster, profiler, deaths, teams, policy, mtls.
+# Arguments, or the variable SCENARIOS, select scenarios: manual, upgrade, rollback, single, trial, cluster, profiler, deaths, teams, strangers, policy, mtls.
 # FLAMELAKE_BIN: the server, which goes into the image. FLAMELAKE_PREVIOUS: the server of the last release, which is otherwise built.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -11,7 +11,7 @@ if ! reason="$($node check)"; then
   exec python3 scripts/lib/skips.py report machine kubernetes-test "$reason"
 fi
 # The commit of the last release, and the image tag that its manual uses.
-previous_commit=d3c2ee25 previous_tag=v0.7.0
+previous_commit=b702b021 previous_tag=v0.8.0
 # Whether the arguments select one of these scenarios.
 selected=" $* "
 is_selected() {
@@ -22,7 +22,7 @@ scripts/lib/install-tools.sh prometheus
 scripts/lib/install-tools.sh gateway
 tools="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}"
 versitygw="$tools/versitygw"
-if is_selected manual upgrade trial cluster policy mtls; then
+if is_selected manual upgrade rollback trial cluster strangers policy mtls; then
   scripts/lib/install-tools.sh s3
   [ -x "$versitygw" ] || exec python3 scripts/lib/skips.py report tool kubernetes-test "versitygw is missing, and building it requires Go"
 fi
@@ -47,7 +47,7 @@ import_server old "$named/flamelake"
 import_server new "$named/flamelake"
 previous="$named/previous"
 charts=(helm/flamelake)
-if is_selected upgrade; then
+if is_selected upgrade rollback; then
   mkdir "$previous"
   git archive $previous_commit helm docs | tar -x -C "$previous"
   built="${FLAMELAKE_PREVIOUS:-$(PYTHONPATH=scripts/lib python3 -c "import releases; print(releases.build_release('$previous_commit'))")}"
@@ -57,7 +57,8 @@ if is_selected upgrade; then
 fi
 list_images() {
   $node run helm template "$1" --values "$1/values-trial.yaml" --values "$1/values-zones.yaml" \
-    --set-json 'externalEtcd.endpoints=[]' --set "global.imageRegistry=$registry,trial.etcd.replicaCount=3,gateway.enabled=true" | sed -n 's/^ *image: //p'
+    --set-json 'externalEtcd.endpoints=[]' --set storage.s3.bucketName=,storage.s3.region= \
+    --set "global.imageRegistry=$registry,trial.etcd.replicaCount=3,gateway.enabled=true" | sed -n 's/^ *image: //p'
 }
 others="$(for chart in "${charts[@]}"; do list_images "$chart" || exit; done | sort -u)"
 for image in $others; do
@@ -75,8 +76,10 @@ if is_selected profiler deaths teams; then
   $node image "$registry/acme/shop:1.4.2" '"User": "65532:65532", "Entrypoint": ["sleep", "3600"]' busybox
   CGO_ENABLED=0 go -C integration-tests/clients/collector build -buildvcs=false -o "$named/report" ./report
 fi
-if is_selected mtls; then
+if is_selected rollback strangers mtls; then
   $node image "$registry/acme/curl:1" '"User": "65532:65532", "Entrypoint": ["sleep", "3600"]' curl busybox
+fi
+if is_selected mtls; then
   cert_manager=github.com/cert-manager/cert-manager@v1.21.3
   go mod download $cert_manager
   CERT_MANAGER_CRDS="$(go env GOMODCACHE)/$cert_manager/deploy/crds"

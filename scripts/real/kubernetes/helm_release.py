@@ -86,6 +86,9 @@ class Release:
     def upgrade(self, values: Object, *flags: str, succeeds: bool = True) -> str:
         return self.helm("upgrade", str(CHART), "--reset-then-reuse-values", "--wait", *self.values(values), *flags, succeeds=succeeds)
 
+    def revision(self) -> str:
+        return str(json.loads(run("helm", "status", "flamelake", f"--namespace={self.namespace}", "--output=json"))["version"])
+
     def test(self) -> None:
         require("pushed a profile and found it" in self.helm("test", "--logs"), "helm test --logs does not show the log of the test")
 

@@ -10,7 +10,7 @@ import traceback
 from collections.abc import Callable
 
 from chart_runbooks import RULES, environment, manual_block, run_runbooks
-from closed_ports import mtls, policy
+from closed_ports import mtls, policy, rollback, strangers
 from controllers import enforced_policies
 from deaths import deaths
 from helm_release import CHART, POOL, Release, prepare_node, require, run, wait_until
@@ -102,7 +102,7 @@ def add_zones(release: Release) -> None:
 
 
 def update_zones(release: Release, ledger: Ledger) -> None:
-    revision = json.loads(run("helm", "status", "flamelake", f"--namespace={release.namespace}", "--output=json"))["version"]
+    revision = release.revision()
     release.upgrade({"flamelake": {"image": {"tag": "new"}}})
     release.require_image("ingester", 3, "new")
     pods = release.pods("ingester")
@@ -121,7 +121,7 @@ def update_zones(release: Release, ledger: Ledger) -> None:
     require("zone-b-is-updated" in told, f"helm test does not name the outdated zone: {told}")
     release.say(f"a missing image failed the upgrade and helm test, and reached only the first zone: {ledger.check()}")
 
-    release.helm("rollback", str(revision), "--wait")
+    release.helm("rollback", revision, "--wait")
     release.require_image("ingester", 3, "old")
     for each in release.get("statefulsets", "--show-managed-fields", "--selector=app.kubernetes.io/instance=flamelake")["items"]:
         writers = {entry["manager"] for entry in each["metadata"]["managedFields"] if entry.get("subresource") != "status"}
@@ -151,7 +151,7 @@ def lose_etcd_volumes(release: Release, ledger: Ledger) -> None:
 
 
 def main() -> int:
-    known = (manual, upgrade, single, trial, cluster, profiler, deaths, teams, policy, mtls)
+    known = (manual, upgrade, rollback, single, trial, cluster, profiler, deaths, teams, strangers, policy, mtls)
     scenarios: dict[str, Callable[[Release], None]] = {scenario.__name__: scenario for scenario in known}
     names = sys.argv[1:] or list(scenarios)
     if unknown := set(names) - set(scenarios):

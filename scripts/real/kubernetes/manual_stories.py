@@ -56,7 +56,7 @@ def manual(release: Release) -> None:
 
 
 def upgrade(release: Release) -> None:
-    """Installs the last release with its own chart and manual, upgrades it, and then applies a patch."""
+    """Installs the last release with its own chart and manual, upgrades it, applies a patch, and rolls back."""
     previous_tag = os.environ["PREVIOUS_TAG"]
     small: Object = {"replicaCount": 1, "resources": {"requests": {"cpu": "20m", "memory": "64Mi"}, "limits": {"memory": "1Gi"}}}
     components = dict.fromkeys(ROLES, small) | {"ingester": small | {"replicaCount": 2}}
@@ -70,13 +70,20 @@ def upgrade(release: Release) -> None:
         acme, globex = add_customers(reader, release.url("flamelake-distributor"), release.url("flamelake-querier"))
         release.say(f"installed {previous_tag} with two customers")
         reader.check_out(exercised.ROOT)
+        revision = release.revision()
+
+        def check_roles(tag: str) -> None:
+            for role, own in components.items():
+                release.await_pods(role, own["replicaCount"])
+                release.require_image(role, own["replicaCount"], tag)
+            release.say(f"all roles have the image {tag}: {acme.check()}; {globex.check()}")
+
         with acme, globex:
             for number, tag in enumerate(("old", "new")):
                 reader.follow(KUBERNETES, "Upgrade the pods", number, TAG=tag)
-                for role, own in components.items():
-                    release.await_pods(role, own["replicaCount"])
-                    release.require_image(role, own["replicaCount"], tag)
-                release.say(f"upgraded all roles to the image {tag}: {acme.check()}; {globex.check()}")
+                check_roles(tag)
+            release.helm("rollback", revision, "--wait")
+            check_roles(previous_tag)
         release.say(alerts.require_silence())
     release.uninstall()
 
