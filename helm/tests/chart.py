@@ -797,14 +797,14 @@ def a_webhook_comes_from_a_secret(server: str) -> None:
     spec = of(objects, "StatefulSet")[0]["spec"]["template"]["spec"]
     [container] = spec["containers"]
     [overrides] = [each["data"]["overrides.yaml"] for each in of(objects, "ConfigMap") if "overrides.yaml" in each["data"]]
-    for missing in ("", "CHAT_A", "CHAT_B"):
+    for missing, named in (("", ""), ("CHAT_A", "CHAT_A"), ("CHAT_B", "findings_webhook_url_file")):
         secrets = {"alerts": {key: b"http://127.0.0.1/hooks/secret" for key in ("CHAT_A", "CHAT_B") if key != missing}}
         with tempfile.TemporaryDirectory() as scratch:
             file = pathlib.Path(scratch, "overrides.yaml")
             file.write_text(overrides.replace("/alerts", mounted(spec, container, secrets, file.parent)["/alerts"]))
             done = subprocess.run([server, f"--runtime-config.file={file}", "--config.check"], capture_output=True, text=True,
                                   env=secrets[container["envFrom"][0]["secretRef"]["name"]])
-        assert (done.returncode != 0) == bool(missing) and missing in done.stderr, done.stderr
+        assert (done.returncode != 0) == bool(missing) and named in done.stderr, done.stderr
 
 
 def an_etcd_with_certificates():

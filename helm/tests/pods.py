@@ -102,8 +102,11 @@ class Pod:
         if words[0] == "sh":
             return ["sh", "-c", words[2].replace("exec versitygw", f"exec {BINARIES['versitygw']}")]
         if words[0] == "flamelake":
-            listen = [f"--server.{port}-listen-address={self.address}" for port in ("http", "grpc", "admin")] if "--target=" in " ".join(words) else []
-            return [exercised.binary(), *words[1:], *listen]
+            listen = [f"--server.{port}-listen-address={self.address}" for port in ("http", "grpc", "admin")]
+            # Here the pods listen on loopback, where a server refuses the host names that the proxies send: those of their upstreams.
+            services = [each["metadata"]["name"] for each in self.world.objects if each["kind"] == "Service"]
+            listen.append(f"--server.allowed-hosts={','.join(name + suffix for name in services for suffix in ('', '-grpc'))}")
+            return [exercised.binary(), *words[1:], *(listen if "--target=" in " ".join(words) else [])]
         return [str(BINARIES[words[0]]), *words[1:]]
 
     def prepare(self, container):
