@@ -135,7 +135,7 @@ def require_no_operator(release: Release, role: str) -> None:
     for path in ("/ready", "/healthz", "/metrics"):
         answer = curl(release, admin + path)
         require(answer.endswith("200"), f"{role} does not serve {path}: {answer[-300:]}")
-    requests = [("/config", [])]
+    requests: list[tuple[str, list[str]]] = [("/config", [])]
     if role in ("all", "compactor"):
         requests.append(("/api/v1/delete", ["--json", DELETE_ALL]))
     if role in ("all", "ingester"):
