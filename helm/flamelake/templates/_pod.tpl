@@ -178,7 +178,7 @@ spec:
 
 {{/* An upgrade by roles restarts the pods that still run 0.8.0 with this chart. With tokens and without certificates, they start only with
 rpc.allow-insecure, which later releases ignore. Not empty for such a workload, while another one has an image tag of its own.
-Called with {root, w}. Remove in 0.10.0. */}}
+Called with {root, w}. Remove in 0.10.0: only 0.8.0 reads that key. */}}
 {{- define "flamelake.awaitsUpgradeFrom08" -}}
 {{- $values := .root.Values -}}
 {{- if and $values.tokens.existingSecret.name $values.networkPolicy.enabled (eq .w.image.tag $values.flamelake.image.tag) -}}
