@@ -8,6 +8,7 @@ mod config;
 mod files;
 mod validity;
 mod secret;
+mod reloadable;
 mod trust;
 mod listen;
 mod peer;

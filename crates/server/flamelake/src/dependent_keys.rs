@@ -1,10 +1,10 @@
 //! Refuses a key that would have no effect, because the key that it depends on is not set.
 //!
-//! A key counts if its value differs from the default. It is accepted if it stands in the file and a flag overrides the key that it depends
+//! A key counts if its value differs from the default. It is accepted if it is in the file and a flag overrides the key that it depends
 //! on, because that is deliberate. Keys of other roles are accepted too, so that all processes can share one file.
 
 use anyhow::bail;
-use flamelake_config::{ConfigSection as _, ConfiguredValues};
+use flamelake_config::{ByteSize, ConfigSection as _, ConfiguredValues, parse_duration};
 use flamelake_ring::ClusterRole;
 
 use crate::config::ServerSettings;
@@ -117,6 +117,8 @@ fn refuse_idle_keys(
             _ => continue,
         };
         let changed = all.iter().filter(|(spec, text)| values.is_explicitly_set(spec.key) && *text != spec.default);
+        // A key that switches something off has its effect anyway.
+        let changed = changed.filter(|(spec, text)| !(spec.doc.contains(" 0 = ") && is_zero(text)));
         let mut dependent =
             changed.map(|(spec, _)| spec.key).filter(|key| keys.iter().any(|start| key.starts_with(start)));
         if let Some(key) = dependent.find(|key| values.is_set_by_flag(key) || !values.is_set_by_flag(on)) {
@@ -124,6 +126,10 @@ fn refuse_idle_keys(
         }
     }
     Ok(())
+}
+
+fn is_zero(text: &str) -> bool {
+    parse_duration(text).is_some_and(|value| value.is_zero()) || ByteSize::parse(text).is_some_and(|size| size.0 == 0)
 }
 
 #[cfg(test)]

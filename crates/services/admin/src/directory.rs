@@ -20,7 +20,7 @@ use tracing::{error, info};
 
 use crate::access_tracker::AccessTracker;
 use crate::changes::{self, NewChanges};
-use crate::former_access::index_lost_tenants;
+use crate::lost_tenants::index_lost_tenants;
 use crate::records::{Change, Records, TenantRecord, TokenRecord};
 use crate::token_keys::{author_of, name_of};
 

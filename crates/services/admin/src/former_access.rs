@@ -3,31 +3,18 @@
 //! The server cannot edit the tokens file, and the file knows a tenant only by its name. So the tenant's record notes who had access when it
 //! was removed and erased. Once the name is in use again, every process takes that tenant out of their scopes.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
 use flamelake_auth::{TenantList as _, TenantScope, to_fingerprint};
-use flamelake_model::{ErrorCode, NamePattern, StatusError, TenantId, TenantLife};
+use flamelake_model::{ErrorCode, NamePattern, StatusError, TenantId};
 use flamelake_wire::admin::TenantState;
 
 use crate::directory::State;
 use crate::members::MemberRequest;
-use crate::records::Records;
 use crate::service::AdminService;
 
 /// The limits that send a tenant's findings somewhere.
 const RECEIVER_LIMITS: [&str; 2] = ["findings_webhook_url", "findings_receivers"];
-
-/// Maps each fingerprint to the tenants that it has lost. Only the receipts of names that are in use again count, such as `acme@0`.
-pub(crate) fn index_lost_tenants(records: &Records) -> HashMap<String, Vec<TenantId>> {
-    let mut lost = HashMap::<String, Vec<TenantId>>::new();
-    for (key, record) in records.tenants.iter().filter(|(_, record)| !record.former_access.is_empty()) {
-        let Some(ended) = TenantLife::parse(key).filter(|life| life.tenant.as_str() != key) else { continue };
-        for fingerprint in &record.former_access {
-            lost.entry(fingerprint.clone()).or_default().push(ended.tenant.clone());
-        }
-    }
-    lost
-}
 
 impl AdminService {
     /// Returns the fingerprint and the tenants of each line of this process's tokens file that applies to `tenant`.

@@ -24,6 +24,7 @@ mod tokens;
 mod token_uses;
 mod usage;
 mod former_access;
+mod lost_tenants;
 mod redaction;
 mod removal;
 mod rounds;

@@ -112,7 +112,7 @@ async fn users_of_a_proxy_are_not_operators() -> anyhow::Result<()> {
         return Ok(());
     };
     let folder = tempfile::tempdir()?;
-    let server = Server::start(ServerOptions::new()).await?;
+    let server = Server::start(ServerOptions::new().flag("server.allowed-hosts=profiles.example")).await?;
     let url = server.url();
     // The default version depends on the release of nginx: it is 1.0 before 1.29.7.
     let proxies = [

@@ -10,7 +10,8 @@ use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-const PUSH: &str = "POST /push.v1.PusherService/Push HTTP/1.1\r\nhost: x\r\ncontent-type: application/proto\r\n";
+const PUSH: &str =
+    "POST /push.v1.PusherService/Push HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/proto\r\n";
 const MIB: u64 = 1 << 20;
 /// How much the server's memory may grow in any of these tests.
 const GROWTH_BYTES_MAX: u64 = 192 * MIB;

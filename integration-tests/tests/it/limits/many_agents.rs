@@ -54,8 +54,9 @@ impl Agent {
     }
 
     async fn send_head(&mut self, path: &str, tenant: &str, length: usize) -> anyhow::Result<()> {
-        let head =
-            format!("POST {path} HTTP/1.1\r\nHost: x\r\nX-Scope-OrgID: {tenant}\r\nContent-Length: {length}\r\n\r\n");
+        let head = format!(
+            "POST {path} HTTP/1.1\r\nHost: localhost\r\nX-Scope-OrgID: {tenant}\r\nContent-Length: {length}\r\n\r\n"
+        );
         Ok(self.0.write_all(head.as_bytes()).await?)
     }
 

@@ -206,8 +206,8 @@ async fn no_request_hides_in_the_body_of_another() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
     // The smuggled request is a flush. Put a profile into the head, so that executing it would show in the flush metric.
     push_cpu(&server.client(), "s", "main;a 1", now_ns()).await?;
-    let smuggled = "POST /ingester/flush HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n";
-    let head = "POST /push.v1.PusherService/Push HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n";
+    let smuggled = "POST /ingester/flush HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n";
+    let head = "POST /push.v1.PusherService/Push HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n";
     let length = smuggled.len();
     // A proxy that trusted `Content-Length` would have forwarded the second request as part of the first one's body.
     let both = format!("{head}Content-Length: {}\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n{smuggled}", length + 5);
@@ -237,8 +237,8 @@ async fn no_request_hides_in_the_body_of_another() -> anyhow::Result<()> {
         ),
         ("a chunk of a wrong size", format!("{head}Transfer-Encoding: chunked\r\n\r\nfffffffffffffffff\r\n{smuggled}")),
         ("a chunk with a sign", format!("{head}Transfer-Encoding: chunked\r\n\r\n-1\r\n{smuggled}")),
-        ("a line feed in the path", format!("GET /ready\nX: y HTTP/1.1\r\nHost: x\r\n\r\n{smuggled}")),
-        ("a space in the path", format!("GET /re ady HTTP/1.1\r\nHost: x\r\n\r\n{smuggled}")),
+        ("a line feed in the path", format!("GET /ready\nX: y HTTP/1.1\r\nHost: localhost\r\n\r\n{smuggled}")),
+        ("a space in the path", format!("GET /re ady HTTP/1.1\r\nHost: localhost\r\n\r\n{smuggled}")),
         ("no version", format!("GET /ready\r\n\r\n{smuggled}")),
     ] {
         let (answer, closed) = raw(&server, &request).await?;
@@ -246,8 +246,8 @@ async fn no_request_hides_in_the_body_of_another() -> anyhow::Result<()> {
     }
     ensure!(server.metric("flamelake_ingester_flushes_total").await? == 0.0, "a hidden request was obeyed");
     // Two valid pipelined requests still get two responses.
-    let ready = "GET /ready HTTP/1.1\r\nHost: x\r\n\r\n";
-    let last = "GET /ready HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
+    let ready = "GET /ready HTTP/1.1\r\nHost: localhost\r\n\r\n";
+    let last = "GET /ready HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     let (answer, _) = raw(&server, &format!("{ready}{last}")).await?;
     ensure!(statuses(&answer) == ["200", "200"], "{answer}");
     ensure!(server.logged_errors().is_empty(), "{:#?}", server.logged_errors());
@@ -260,15 +260,18 @@ async fn no_text_of_a_request_becomes_a_header_of_its_answer() -> anyhow::Result
     let evil = "a%0d%0aSet-Cookie:%20evil=1%0d%0a%0d%0a<b>";
     let now = now_ns() / 1_000_000_000;
     for request in [
-        format!("GET /{evil} HTTP/1.1\r\nHost: x\r\nX-Scope-OrgID: a\r\n\r\n"),
-        format!("GET /config?mode={evil} HTTP/1.1\r\nHost: x\r\nX-Scope-OrgID: a\r\n\r\n"),
-        format!("GET /pyroscope/render?query={evil}&from=now-1h HTTP/1.1\r\nHost: x\r\nX-Scope-OrgID: a\r\n\r\n"),
+        format!("GET /{evil} HTTP/1.1\r\nHost: localhost\r\nX-Scope-OrgID: a\r\n\r\n"),
+        format!("GET /config?mode={evil} HTTP/1.1\r\nHost: localhost\r\nX-Scope-OrgID: a\r\n\r\n"),
         format!(
-            "POST /ingest?name={evil}&from={now}&until={now} HTTP/1.1\r\nHost: x\r\nX-Scope-OrgID: a\r\nContent-Length: 5\r\n\r\na;b 1"
+            "GET /pyroscope/render?query={evil}&from=now-1h HTTP/1.1\r\nHost: localhost\r\nX-Scope-OrgID: a\r\n\r\n"
         ),
-        format!("GET /pyroscope/label-names HTTP/1.1\r\nHost: x\r\nX-Scope-OrgID: {evil}\r\n\r\n"),
-        "GET /pyroscope/label-names HTTP/1.1\r\nHost: x\r\nX-Scope-OrgID: a\r\nX-Scope-OrgID: b\r\n\r\n".to_owned(),
-        format!("GET /pyroscope/label-names HTTP/1.1\r\nHost: x\r\nX-Scope-OrgID: a\r\nAccept: {evil}\r\n\r\n"),
+        format!(
+            "POST /ingest?name={evil}&from={now}&until={now} HTTP/1.1\r\nHost: localhost\r\nX-Scope-OrgID: a\r\nContent-Length: 5\r\n\r\na;b 1"
+        ),
+        format!("GET /pyroscope/label-names HTTP/1.1\r\nHost: localhost\r\nX-Scope-OrgID: {evil}\r\n\r\n"),
+        "GET /pyroscope/label-names HTTP/1.1\r\nHost: localhost\r\nX-Scope-OrgID: a\r\nX-Scope-OrgID: b\r\n\r\n"
+            .to_owned(),
+        format!("GET /pyroscope/label-names HTTP/1.1\r\nHost: localhost\r\nX-Scope-OrgID: a\r\nAccept: {evil}\r\n\r\n"),
         format!("GET /ready HTTP/1.1\r\nHost: {evil}\r\n\r\n"),
     ] {
         let (answer, _) = raw(&server, &request.replace("\r\n\r\n", "\r\nConnection: close\r\n\r\n")).await?;
@@ -281,7 +284,7 @@ async fn no_text_of_a_request_becomes_a_header_of_its_answer() -> anyhow::Result
         let (answer, _) = raw(
             &server,
             &format!(
-                "GET /pyroscope/label-names HTTP/1.1\r\nHost: x\r\nX-Scope-OrgID: {tenant}\r\nConnection: close\r\n\r\n"
+                "GET /pyroscope/label-names HTTP/1.1\r\nHost: localhost\r\nX-Scope-OrgID: {tenant}\r\nConnection: close\r\n\r\n"
             ),
         )
         .await?;
@@ -295,7 +298,7 @@ async fn no_text_of_a_request_becomes_a_header_of_its_answer() -> anyhow::Result
 async fn slow_heads_and_bodies_are_cut_off() -> anyhow::Result<()> {
     let options = ServerOptions::new().flags(["server.http-idle-timeout=2s", "server.http-body-idle-timeout=2s"]);
     let server = Server::start(options).await?;
-    let post = "POST /push.v1.PusherService/Push HTTP/1.1\r\nHost: x\r\n";
+    let post = "POST /push.v1.PusherService/Push HTTP/1.1\r\nHost: localhost\r\n";
     for (what, begin) in [
         ("nothing", String::new()),
         ("what may become a preface of HTTP/2", "PRI * HT".to_owned()),

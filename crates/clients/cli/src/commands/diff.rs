@@ -188,7 +188,8 @@ impl Diff {
 mod tests {
     use clap::Parser;
     use flamelake_comparison::compare::{
-        ComparisonSideSummary, FunctionCostChange, FunctionWithTooFewProfiles, TrafficAdjustedCostChange,
+        ComparisonSideSummary, FunctionCostChange, FunctionWithTooFewProfiles, RegressedFunction,
+        TrafficAdjustedCostChange,
     };
 
     use super::*;
@@ -240,6 +241,7 @@ mod tests {
             tested: 7,
             changed: vec![change("a", -0.05), change("b", 0.02)],
             changed_count: 2,
+            regressions: vec![RegressedFunction { function: "b".to_owned(), growth: 0.02, explanation: None }],
             ..Comparison::default()
         }
     }

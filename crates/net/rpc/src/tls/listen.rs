@@ -17,7 +17,8 @@ use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 
 use super::config::{ClientAuth, ListenerTlsFiles};
-use super::files::{Pem, Reloadable, Sources, TlsError, invalid_config, provider};
+use super::files::{Pem, TlsError, invalid_config, provider};
+use super::reloadable::{Reloadable, Sources};
 use super::secret::{ClusterSecret, SECRET_SERVER_NAME};
 use super::trust::{Revocations, Trust};
 use super::validity::{CertificateKind, CertificateValidity};

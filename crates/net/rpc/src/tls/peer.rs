@@ -16,7 +16,8 @@ use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
 use super::config::PeerTlsConfig;
-use super::files::{Pem, Reloadable, Sources, TlsError, invalid_config, provider};
+use super::files::{Pem, TlsError, invalid_config, provider};
+use super::reloadable::{Reloadable, Sources};
 use super::secret::SECRET_SERVER_NAME;
 use super::trust::Trust;
 use super::validity::{CertificateKind, CertificateValidity};

@@ -6,9 +6,9 @@ use std::ops::RangeInclusive;
 use jiff::civil::{Date, Time};
 
 use super::calendar_time::{CalendarTime, Day};
-use super::utc::UNIX_EPOCH;
+use super::utc::{UNIX_EPOCH, shorten_fraction};
 use super::zone::{WrittenZone, find_time_zone, format_clock, format_offset};
-use super::{Author, DAY, HOUR, MINUTE, TimeError, is_digits};
+use super::{Author, DAY, HOUR, MINUTE, SECOND, TimeError, is_digits};
 
 const DATES: [&str; 3] = ["%Y-%m-%d", "%Y/%m/%d", "%Y%m%d"];
 const CLOCKS: [&str; 5] = ["%H:%M:%S%.f", "%H:%M", "%H.%M", "%H%M%S", "%H%M"];
@@ -80,8 +80,11 @@ pub(super) fn parse_calendar_day(text: &str) -> Option<i128> {
 
 /// Parses `9:30` or `10:30:15.5` into nanoseconds since midnight.
 pub(super) fn parse_time_of_day(text: &str) -> Option<i128> {
-    let time = CLOCKS.iter().find_map(|format| Time::strptime(format, text.trim()).ok())?;
-    Some(time.duration_since(Time::midnight()).as_nanos())
+    let text = shorten_fraction(text.trim());
+    let time = CLOCKS.iter().find_map(|format| Time::strptime(format, &text).ok())?;
+    // `jiff` reads a leap second as the second before it.
+    let is_leap_second = time.second() == 59 && text.split('.').next()?.ends_with("60");
+    Some(time.duration_since(Time::midnight()).as_nanos() + if is_leap_second { SECOND } else { 0 })
 }
 
 /// Splits a time of day from its optional UTC offset: `z`, `utc`, `+01:00`, `-0800`, `+1` or `utc+1`. Either part may be empty.

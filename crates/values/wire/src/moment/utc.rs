@@ -20,11 +20,19 @@ pub fn format_rfc_3339(unix_ms: i64) -> String {
 
 /// Parses a date with a time of day and a UTC offset into Unix milliseconds.
 pub fn parse_rfc_3339(text: &str) -> Option<i64> {
-    let pieces = Pieces::parse(text).ok()?;
+    let text = shorten_fraction(text);
+    let pieces = Pieces::parse(&text).ok()?;
     let wall_time = pieces.date().to_datetime(pieces.time()?);
     let offset = SignedDuration::from_secs(pieces.to_numeric_offset()?.seconds().into());
     let since_epoch = wall_time.duration_since(UNIX_EPOCH) - offset;
     since_epoch.as_nanos().div_euclid(super::MILLISECOND).try_into().ok()
+}
+
+/// RFC 3339 allows any number of decimal places, and `jiff` reads at most nine.
+pub(super) fn shorten_fraction(text: &str) -> String {
+    let Some((whole, rest)) = text.split_once('.') else { return text.to_owned() };
+    let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
+    format!("{whole}.{}{}", &rest[..digits.min(9)], &rest[digits..])
 }
 
 #[cfg(test)]
