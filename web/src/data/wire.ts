@@ -463,8 +463,8 @@ export interface components {
             per_process: boolean;
             /** @description Whether the costs in this result are average sums per profile, instead of rates per second. */
             per_profile: boolean;
-            /** @description The functions whose growth counts as a regression, and so can fail a CI check. The function that explains the most comes first. If there were too few profiles for a test, their growth may be chance. Older servers do not send this list. */
-            regressions: components["schemas"]["Grown"][] | null;
+            /** @description The functions whose growth counts as a regression, and so can fail a CI check. The function that explains the most comes first. If there were too few profiles for a test, their growth may be chance. */
+            regressions: components["schemas"]["Grown"][];
             /** @description The pass or fail verdict on the candidate, if there is one. A regression gives `fail`. Outside a check of a release, that verdict is omitted if the first grown function in `changed` already describes the regression completely. `pass` requires two versions of a service, and enough older profiles to know how the service normally varies. */
             release?: components["schemas"]["ReleaseJudgement"] | null;
             /** @description Whether the baseline and the candidate are known to have had the same load, as in a benchmark. */
@@ -905,7 +905,7 @@ export interface components {
             resolved_ms: number | null;
             /** @description For advice, the name of the rule that matched. */
             rule: string;
-            /** @description Whose cost `change` and `amount` are. A server of release 0.7.0 does not send this field. */
+            /** @description Whose cost `change` and `amount` are. */
             scope?: components["schemas"]["CostScope"] | null;
             /**
              * Format: int64
@@ -1264,10 +1264,6 @@ export interface components {
         Health: {
             /** Format: uint64 */
             directory_version: number | null;
-            /** @description Whether the member can distinguish a tenant from a removed tenant of the same name. Members of release 0.2.0 cannot. */
-            knows_lives: boolean;
-            /** @description Whether the member supports patterns of tenants and the limit `tenant_from_label`. Members up to release 0.5.0 do not. */
-            knows_patterns: boolean;
             /** @description A description of the member's problem. Empty if the member is healthy. */
             problem: string;
             runbook: string;
@@ -1462,6 +1458,8 @@ export interface components {
             created_at_ms?: number;
             /** Format: int64 */
             expires_at_ms?: number | null;
+            /** @description The `token_id` of the token's audit lines. */
+            id?: string;
             /** Format: int64 */
             last_used_at_ms: number | null;
             last_used_from: string | null;
@@ -1724,7 +1722,7 @@ export interface components {
          * @enum {string}
          */
         PushOutcome: "refused" | "dropped" | "stored";
-        /** @description The parameters for creating or updating a tenant or token. Unknown parameters are ignored. Servers of release 0.2.0 also ignore the parameter `keep`. */
+        /** @description The parameters for creating or updating a tenant or token. Unknown parameters are ignored. */
         PutParameters: {
             /** @description If true, updating a tenant keeps the current value of each setting that the request body omits. Updating a token keeps its expiry time. */
             keep?: boolean;
@@ -2082,7 +2080,7 @@ export interface components {
             profile_types: string[];
             /** @description The value of the selection from each timestamp until `step_ms` later, or `null` for a step without profiles. */
             series: (number | null)[];
-            /** @description The stack filter of the request. Clients use it to verify that the filter was applied, because older servers ignore the parameter. */
+            /** @description The stack filter of the request. */
             stacks?: string;
             /**
              * Format: int64
