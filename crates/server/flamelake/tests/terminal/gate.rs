@@ -40,7 +40,7 @@ fn a_gate_has_three_outcomes() {
         write_runs(&folder.path().join(name), speeds, parse, library);
     }
     for (words, code, said) in [
-        ("old moved --fail-undecided", 0, &["### Flamelake: not slower\n\nNot slower by more than "][..]),
+        ("old moved --fail-undecided", 0, &["### Flamelake: not slower\n\nNot slower.\n"][..]),
         ("old noisy", 0, &["### Flamelake: cannot tell", "runs per side would decide"]),
         ("old noisy --fail-undecided", 3, &["### Flamelake: cannot tell"]),
         (
