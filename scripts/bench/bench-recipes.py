@@ -61,7 +61,7 @@ def write_command(path: str, text: str) -> str:
     return f"mkdir -p $(dirname {path}) && echo {shlex.quote(text)} > {path}"
 
 
-DATADOG = (f"DD_PROFILING_ENABLED=true DD_SERVICE=shop DD_TRACE_AGENT_URL=$URL "
+DATADOG = ("DD_PROFILING_ENABLED=true DD_SERVICE=shop DD_TRACE_AGENT_URL=$URL "
            "DD_INSTRUMENTATION_TELEMETRY_ENABLED=false DD_CRASHTRACKING_ENABLED=false")
 PYTHON_SDK = "import os\n" + quote_manual(r"```python\n(.*?)\n```").replace(f'"{MANUAL_URL}"', 'os.environ["URL"]')
 PYTHON = f"venv/bin/python {SOURCES}/service.py $THREADS"
@@ -74,7 +74,7 @@ PHP = f"-q -S 127.0.0.1:$PORT -t {SOURCES}"
 LANGUAGES = {
     "Go": Language(f"go build -C {CLIENTS}/go -o $PWD/service-go {SOURCES}/service.go", [
         Recipe("none", "./service-go $THREADS", pushes=False),
-        Recipe("SDK", f"./service-go $THREADS $URL"),
+        Recipe("SDK", "./service-go $THREADS $URL"),
         Recipe("flamelake scrape", "./service-go $THREADS", f"sleep 2; exec {exercised.binary()} scrape 127.0.0.1:$PORT --label service_name=shop"),
     ]),
     "Python": Language(" && ".join([
