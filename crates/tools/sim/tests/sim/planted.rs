@@ -21,10 +21,11 @@ fn shows(plant: PlantedBug, failure: &str) -> bool {
 /// prints it for this table.
 fn known_seed(plant: PlantedBug) -> u64 {
     match plant {
-        PlantedBug::SweepByAge => 342,
+        PlantedBug::SweepByAge => 103,
         PlantedBug::OpenLogLags => 284,
         PlantedBug::RetentionWithoutGrace => 294,
-        PlantedBug::AcknowledgeBeforeDurable | PlantedBug::MissingMark => 299,
+        PlantedBug::AcknowledgeBeforeDurable => 6,
+        PlantedBug::MissingMark => 299,
         _ => 300,
     }
 }
