@@ -465,7 +465,7 @@ export interface components {
             per_profile: boolean;
             /** @description The functions whose growth counts as a regression, and so can fail a CI check. The function that explains the most comes first. If there were too few profiles for a test, their growth may be chance. */
             regressions: components["schemas"]["Grown"][];
-            /** @description The pass or fail verdict on the candidate, if there is one. A regression gives `fail`. Outside a check of a release, that verdict is omitted if the first grown function in `changed` already describes the regression completely. `pass` requires two versions of a service, and enough older profiles to know how the service normally varies. */
+            /** @description The pass or fail verdict on the candidate, if there is one. A regression gives `fail`. Outside a check of a release, that verdict is omitted if the first grown function in `changed` already describes the regression completely. `pass` requires two versions of a service, and enough older profiles to know how the service normally varies. If a regression is then neither proven nor ruled out, the verdict is `not_judged`, and names the function in doubt. */
             release?: components["schemas"]["ReleaseJudgement"] | null;
             /** @description Whether the baseline and the candidate are known to have had the same load, as in a benchmark. */
             same_load: boolean;
@@ -523,7 +523,7 @@ export interface components {
             decode_seconds: number;
             /**
              * Format: uint64
-             * @description Profiles that were passed on to ingesters.
+             * @description Profiles that ingesters have stored.
              */
             profiles: number;
             /**
@@ -1523,11 +1523,15 @@ export interface components {
              * @description When the member first registered, in Unix milliseconds.
              */
             registered_at_ms: number;
+            /** @description The roles whose work healthier members have taken over from this sick member. */
+            relieved_roles?: string[];
             roles: string[];
             /** @description For each role, the fraction of the hash ring that the member owns, from 0 to 1. */
             shares: {
                 [key: string]: number;
             };
+            /** @description Why the member cannot work well although it is alive, as `CAUSE: DETAILS`. Absent if it can. */
+            sickness?: string | null;
             /**
              * Format: uint64
              * @description When the member last started, in Unix milliseconds.
@@ -1579,7 +1583,7 @@ export interface components {
         };
         /** @description A caveat that helps to interpret a result. */
         Note: {
-            /** @description A machine-readable code: `partial_coverage`, `no_duration`, `range_cut`, `rows_left_out`, `data_left_out`, `other_types`, `sampled`, `two_profilers`, `stacks_left_out`, `estimated_stacks`, `short_profiles`, `several_versions` and others. */
+            /** @description A machine-readable code: `partial_coverage`, `no_duration`, `range_cut`, `rows_left_out`, `data_left_out`, `other_types`, `sampled`, `one_of_two_profilers`, `two_profilers`, `stacks_left_out`, `estimated_stacks`, `short_profiles`, `several_versions` and others. */
             kind: string;
             /** @description The caveat in one or two sentences. */
             text: string;
@@ -2409,9 +2413,9 @@ export interface components {
          * @enum {string}
          */
         Topic: "cpu" | "waiting" | "allocations" | "memory" | "goroutines" | "other";
-        /** @description The samples of a request in one service and one kind of measurement. */
+        /** @description The samples of a request in one endpoint of one pod, for one kind of measurement. */
         TracePart: {
-            /** @description The endpoint of most of the samples. It can be empty. */
+            /** @description The endpoint of the samples. It can be empty. */
             endpoint: string;
             /**
              * Format: int64
@@ -2546,7 +2550,7 @@ export interface components {
             tenant: string;
         };
         /**
-         * @description The result of checking a release for regressions. `pending`: The release does not have enough profiles for a verdict yet. This is the only provisional verdict. Any other verdict changes only if the time range is checked again, or if the release reaches another environment. `pass`: No function costs clearly more than before, after correcting for more or fewer requests. `fail`: The release has a regression. `not_judged`: The release cannot be compared with the version before it.
+         * @description The result of checking a release for regressions. `pending`: The release does not have enough profiles for a verdict yet. This is the only provisional verdict. Any other verdict changes only if the time range is checked again, or if the release reaches another environment. `pass`: No function costs clearly more than before, after correcting for more or fewer requests. `fail`: The release has a regression. `not_judged`: The release cannot be compared with the version before it, or a regression is neither proven nor ruled out.
          * @enum {string}
          */
         Verdict: "pending" | "pass" | "fail" | "not_judged";
