@@ -1,6 +1,7 @@
 //! Queries ingesters and store-gateways at one catalog version, and retries at a newer version if data has moved in the meantime
 //! (docs/design/catalog.md#each-row-once).
 
+mod copies;
 mod outage;
 
 use std::pin::pin;
@@ -20,8 +21,8 @@ use futures::FutureExt as _;
 use futures::future::{BoxFuture, Either, select, try_join_all};
 use tracing::Instrument as _;
 
+use self::copies::{CopyCache, CopySearch};
 use self::outage::PlannedQuery;
-use crate::copies::{CopyCache, CopySearch};
 use crate::error::QuerierError;
 use crate::failover::FailoverDeadline;
 use crate::members::{AllIngesters, merge_answers};
@@ -307,7 +308,7 @@ impl FanOut {
         Ok(parts)
     }
 
-    pub(crate) async fn query_gateways(
+    async fn query_gateways(
         &self,
         request: StoreGatewayQuery,
     ) -> Result<(PartialAnswer, MemoryReservation), StatusError> {

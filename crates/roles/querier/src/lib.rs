@@ -21,7 +21,6 @@ mod trie_cache;
 mod tenant_label;
 mod metering;
 mod fan_out;
-mod copies;
 mod marked;
 mod members;
 mod gateways;

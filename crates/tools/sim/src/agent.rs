@@ -8,21 +8,11 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 
 use crate::layout::Layout;
+use crate::step::AgentPush;
 
 const RETRIES_MAX: u32 = 3;
 /// How often the acknowledgement of a push does not reach the agent.
 const LOST_RESPONSE_CHANCE: f64 = 0.3;
-
-/// One attempt to push some profiles.
-#[derive(Clone, Debug)]
-pub(crate) struct AgentPush {
-    pub(crate) front: String,
-    pub(crate) tenant: &'static str,
-    /// The number and the service of each profile.
-    pub(crate) frames: Vec<(u32, &'static str)>,
-    /// The number of earlier attempts.
-    pub(crate) retries: u32,
-}
 
 /// Returns the name of the function that identifies a profile in query results.
 pub(crate) fn name_profile(tenant: &str, number: u32) -> String {

@@ -1,6 +1,8 @@
 //! Runs one simulation: handles events in order, runs the processes that they wake, and injects the planned faults. At the end it checks
 //! that no data is missing.
 
+mod pushes;
+
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -19,7 +21,6 @@ use tracing_subscriber::layer::{Context, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry};
 
-use crate::agent::AgentPush;
 use crate::clock::ProcessClock;
 use crate::endpoints::{FrontEnd, ShutdownMode};
 use crate::layout::Layout;
@@ -30,7 +31,7 @@ use crate::plant::PlantedBug;
 use crate::process::Process;
 use crate::report::SimulationReport;
 use crate::sickness::{self, HEALTH_MOVES_WORK_WITHIN, LOAD_BALANCER};
-use crate::step::{Delete, EtcdFault, ProcessKind, Step, StoreFaultRates};
+use crate::step::{AgentPush, Delete, EtcdFault, ProcessKind, Step, StoreFaultRates};
 use crate::wiring::{ProcessContext, outcome_name};
 use crate::world::{Event, ProcessId, World, panic_text};
 
@@ -286,12 +287,7 @@ impl Driver {
         match step {
             Step::Start(name, kind) => self.start(&name, kind),
             Step::Push { front, tenant, frames } => self.push(AgentPush { front, tenant, frames, retries: 0 }),
-            Step::TimeOut { push } => {
-                let is_acknowledged = self.ledger.lock().is_acknowledged(push.tenant, &push.list_names());
-                if let Some(retry) = self.world.draw(|rng| push.into_retry(is_acknowledged, rng)) {
-                    self.push(retry);
-                }
-            }
+            Step::TimeOut { push } => self.time_out(push),
             Step::Query { front, tenant } => {
                 if let Some((process, front)) = self.front(&front) {
                     self.query(process, front, tenant, None);
@@ -517,39 +513,6 @@ impl Driver {
         }
         let process = self.alive(name)?;
         Some((process, self.processes[process].endpoints.front()?))
-    }
-
-    fn push(&mut self, push: AgentPush) {
-        let timeout = self.world.draw(AgentPush::draw_timeout);
-        self.world.schedule(timeout, Event::Step(Step::TimeOut { push: push.clone() }));
-        let Some((process, front)) = self.front(&push.front) else { return };
-        // A retry can come at any moment, also just before the next fault.
-        let judge_failure = (push.retries == 0).then(|| self.judge_failure());
-        let tenant = push.tenant;
-        let request = push.to_request(Layout(self.world.seed()));
-        let mut attempts = Vec::new();
-        for (number, service) in &push.frames {
-            attempts.push(self.ledger.lock().record_push(&self.world, tenant, *number, service));
-        }
-        let world = Arc::clone(&self.world);
-        let ledger = Arc::clone(&self.ledger);
-        let who = self.processes[process].name.clone();
-        self.world.trace(&who, || format!("pushes {} (retry {})", push.list_names().join(" "), push.retries));
-        self.processes[process].spawn(async move {
-            let outcomes = match front.write.append(request).await {
-                Ok(outcomes) => outcomes,
-                Err(error) => vec![Err(error); attempts.len()],
-            };
-            for (attempt, outcome) in attempts.iter().zip(outcomes) {
-                let name = &attempt.name;
-                world.trace(&who, || format!("push of {name}: {}", outcome_name(&outcome)));
-                if let (Err(error), Some(judge_failure)) = (&outcome, &judge_failure) {
-                    judge_failure(&format!("the push of {name} failed: {error}"));
-                }
-                ledger.lock().record_outcome(tenant, attempt, outcome.is_ok());
-            }
-        });
-        self.world.wake(process);
     }
 
     fn query(&self, process: ProcessId, front: FrontEnd, tenant: &'static str, final_check: Option<PendingQueries>) {

@@ -3,7 +3,6 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::agent::AgentPush;
 use crate::mistake::Mistake;
 use crate::sickness::LinkFault;
 
@@ -94,6 +93,17 @@ pub(crate) enum Step {
     Heal,
     /// Runs one round of the final check.
     FinalCheck(u32),
+}
+
+/// One attempt to push some profiles.
+#[derive(Clone, Debug)]
+pub(crate) struct AgentPush {
+    pub(crate) front: String,
+    pub(crate) tenant: &'static str,
+    /// The number and the service of each profile.
+    pub(crate) frames: Vec<(u32, &'static str)>,
+    /// The number of earlier attempts.
+    pub(crate) retries: u32,
 }
 
 /// The fault rates of the object store, per thousand requests.

@@ -26,7 +26,7 @@ use futures::{StreamExt as _, stream};
 use self::cache::Comparison;
 pub(crate) use self::cache::CopyCache;
 use self::overlaps::{Holding, Overlaps, find_copies, find_overlaps};
-use crate::fan_out::FanOut;
+use super::FanOut;
 use crate::members::{AllIngesters, IngesterAnswer};
 use crate::plan::Plan;
 
