@@ -228,6 +228,8 @@ def main() -> None:
     version = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
     chart = TARGET.with_name("Chart.yaml")
     secrets = {name for key, kind, short in keys() if kind == "secret" for name in (key, short and f"limits.{short.replace('_', '-')}") if name}
+    # A key's ID can be read from a file like a secret, but may stand in a manifest.
+    secrets.remove("storage.s3.access-key-id")
     values = TARGET.with_name("values.yaml")
     # The checksum tells two charts of one version apart, such as a release and a later commit.
     settings = re.sub(r"^( *(#.*)?|defaultsOf: .*)\n", "", values.read_text(), flags=re.M)

@@ -23,7 +23,6 @@ mod key;
 mod tokens;
 mod token_ring;
 mod snapshot;
-mod health;
 mod config;
 mod ring;
 mod membership;
@@ -43,7 +42,6 @@ mod fixtures;
 pub use config::{EtcdConfig, RingConfig};
 pub use error::{MemberStoreError, RingError};
 pub use etcd::{EtcdMemberStore, EtcdSpaceWatch, EtcdUniqueNameRegistry, open_member_store};
-pub use health::{HealthByMember, MemberHealth};
 pub use key::HashRingPosition;
 pub use member::{
     ClusterMemberRecord, ClusterRole, MEMBER_FORMAT_VERSION, MemberId, MemberLeaseRecord, MemberLifecycleState,
@@ -54,6 +52,7 @@ pub use memory::InMemoryMemberStore;
 pub use page::{build_ring_report, ring_admin_routes};
 pub use ring::{ForgetMemberOutcome, MemberRemovalOutcome, Ring, RingDeps, RingHandle};
 pub use sharding_rule::IngesterShardingRule;
+pub use snapshot::health::{HealthByMember, MemberHealth};
 pub use snapshot::{MemberStatus, PositionAmongCompactors, RingSnapshot};
 pub use storage::ClusterStorage;
 pub use store::{

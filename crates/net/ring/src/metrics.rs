@@ -2,8 +2,8 @@
 
 use flamelake_runtime::health::Severity;
 
-use crate::health::HealthByMember;
 use crate::member::MemberId;
+use crate::snapshot::health::HealthByMember;
 
 flamelake_runtime::metrics! {
     pub(crate) struct Metrics {

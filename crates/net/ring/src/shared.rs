@@ -14,10 +14,10 @@ use tracing::{info, warn};
 use ulid::Ulid;
 
 use crate::config::RingConfig;
-use crate::health::HealthByMember;
 use crate::liveness::LivenessTracker;
 use crate::member::{ClusterMemberRecord, MemberId};
 use crate::metrics::Metrics;
+use crate::snapshot::health::HealthByMember;
 use crate::snapshot::{MemberStatus, RingSnapshot};
 use crate::storage::ClusterStorage;
 use crate::view::{View, find_anomaly};

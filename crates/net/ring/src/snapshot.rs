@@ -1,11 +1,13 @@
 //! Immutable snapshots of the ring, shared by the whole process. Lookups take no lock and do no I/O.
 
+pub(crate) mod health;
+
 use std::sync::Arc;
 
 use flamelake_model::TenantId;
 use ulid::Ulid;
 
-use crate::health::{MemberHealth, relieve_sick_members};
+use self::health::{MemberHealth, relieve_sick_members};
 use crate::key::HashRingPosition;
 use crate::member::{ClusterMemberRecord, ClusterRole, MemberId, MemberLifecycleState};
 use crate::token_ring::TokenRing;

@@ -27,6 +27,7 @@ mod workers;
 mod prepare;
 mod declarations;
 mod outcome;
+mod sent_profiles;
 mod distributors;
 mod limits;
 mod labels;

@@ -1,19 +1,13 @@
 //! Records the outcome of processing each profile in the metrics, in `/api/v1/discarded`, and in the totals per service and per usage
-//! group. A valid profile counts as accepted only once an ingester has stored it. Most refusals of a whole request are recorded by the code that refuses it,
-//! not here.
+//! group. `sent_profiles.rs` counts the valid profiles. Most refusals of a whole request are recorded by the code that refuses it, not here.
 
 use std::borrow::Cow;
-use std::time::Duration;
 
-use flamelake_model::TenantId;
 use flamelake_tenant_rules::usage_group::UsageGroup;
 
-use crate::Distributor;
-use crate::costs::AcceptedProfile;
 use crate::error::{DiscardReason, PushError};
 use crate::metrics::Metrics;
 use crate::refusals::{self, DiscardReport};
-use crate::report::Outcome;
 use crate::request::Request;
 
 /// Why a profile is not stored.
@@ -110,68 +104,6 @@ impl ProfileStats {
     }
 }
 
-/// The profiles of a push that are on their way to the ingesters.
-pub(crate) struct SentProfiles<'a> {
-    distributor: &'a Distributor,
-    tenant: &'a TenantId,
-    /// The service and the cost of each profile in the request. `None` if the profile is not sent.
-    profiles: Vec<Option<(String, AcceptedProfile)>>,
-    sent_at: Duration,
-}
-
-impl<'a> SentProfiles<'a> {
-    /// A client that gives up after this time has waited for the server. An earlier one has merely gone away.
-    const PATIENCE: Duration = Duration::from_secs(2);
-
-    pub(crate) fn new(
-        distributor: &'a Distributor,
-        tenant: &'a TenantId,
-        profiles: Vec<Option<(String, AcceptedProfile)>>,
-    ) -> Self {
-        Self { distributor, tenant, profiles, sent_at: distributor.clock.monotonic() }
-    }
-
-    /// Counts each profile as accepted or failed. Clears the error of a profile without samples, because nothing is lost with it.
-    pub(crate) fn count(mut self, outcomes: &mut [Outcome]) {
-        let now_ms = self.distributor.clock.unix_nanos() / 1_000_000;
-        for (sent, outcome) in std::mem::take(&mut self.profiles).into_iter().zip(outcomes) {
-            let Some((service, cost)) = sent else { continue };
-            match outcome {
-                Ok(()) => {
-                    self.distributor.metrics.costs.add(self.tenant, &service, cost);
-                    self.distributor.usage_meter().record_usage(now_ms, self.tenant, &service, |work| {
-                        work.profiles += 1;
-                        work.bytes += cost.bytes;
-                    });
-                }
-                Err(_) if cost.samples == 0 => *outcome = Ok(()),
-                Err(error) => self.count_failure(&service, cost, &error.to_string()),
-            }
-        }
-    }
-
-    fn count_failure(&self, service: &str, cost: AcceptedProfile, message: &str) {
-        let metrics = &self.distributor.metrics;
-        let reason = DiscardReason::ServerFailure;
-        metrics
-            .record_discarded(self.tenant, DiscardReport { reason, profiles: 1, bytes: cost.bytes, service, message });
-        metrics.costs.add_failure(self.tenant, service);
-    }
-}
-
-/// A request is dropped when its client closes the connection.
-impl Drop for SentProfiles<'_> {
-    fn drop(&mut self) {
-        if self.profiles.is_empty() || self.distributor.clock.monotonic().saturating_sub(self.sent_at) < Self::PATIENCE
-        {
-            return;
-        }
-        for (service, cost) in self.profiles.iter().flatten() {
-            self.count_failure(service, *cost, "the client stopped waiting before the server had stored the profile");
-        }
-    }
-}
-
 /// Whether a discarded profile is also counted for its usage groups, which are named sets of profiles with their own counters. Three
 /// reasons are not counted:
 ///
@@ -185,6 +117,7 @@ fn counts_for_usage_groups(reason: DiscardReason) -> bool {
 #[cfg(test)]
 mod tests {
     use flamelake_config::{ConfigValueType as _, Limits};
+    use flamelake_model::TenantId;
     use flamelake_tenant_rules::relabel::RelabelRules;
     use flamelake_tenant_rules::usage_group::UsageGroups;
     use flamelake_testkit::FakeClock;

@@ -19,13 +19,13 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::costs::AcceptedProfile;
 use crate::error::{DiscardReason, PushError};
 use crate::inflight::InflightReservation;
-use crate::outcome::SentProfiles;
 use crate::prepare::PreparedProfile;
 use crate::rate_limit::format_binary_size;
 use crate::refusals::{self, DiscardReport};
 use crate::report::{BUSY_RETRY_AFTER, Outcome, ProfileRef, PushReport};
 use crate::request::{ProfileJob, Request, recording_span};
 use crate::route::to_client_error;
+use crate::sent_profiles::SentProfiles;
 use crate::{Distributor, IncomingSeries, PushBatch, UnvalidatedProfile, labels};
 
 /// A push gets one `distributor.push.timeout` for each started portion of this many bytes. For example, 9 MiB of encoded profiles get three

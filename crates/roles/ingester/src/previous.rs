@@ -52,7 +52,7 @@ pub(crate) struct PreviousProfiles {
     generations: Mutex<Generations>,
 }
 
-/// When `current` is full or old, it becomes `older`. A sender that has not pushed since then is forgotten with `older`.
+/// When `current` is full or old, it becomes `older`. A sender that is only in `older` is forgotten with it.
 #[derive(Debug, Default)]
 struct Generations {
     current: Senders,

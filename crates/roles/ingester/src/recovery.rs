@@ -279,7 +279,7 @@ pub(crate) async fn replay_segment(
         let is_new = |frame: &ProfileFrame| {
             let service = frame.strings.get(frame.service_name);
             let times = copy_times(frame.id, frame.time_ns);
-            // A known id alone is no reason to skip the profile. Its first copy may be in a block that a delete removes.
+            // A profile with a known id is not skipped. Its first copy may be in a block that a delete removes.
             shared.dedup.restore(shared.dedup_key(tenant, service, frame.id), times, now)
                 || !head.check_for_copy(service, frame.id, times)
         };

@@ -17,7 +17,7 @@ use flamelake_rpc::large_answers::run_blocking;
 use crate::QueryFrontend;
 use crate::hourly_sums::reads_hourly_sums;
 use crate::request::Request;
-use crate::selection::restrict_to_services;
+use crate::restrict::restrict_to_services;
 
 /// The maximum number of rounds of coverage queries. Each round can discover more sample labels, which are labels that differ between the
 /// samples of one push. Two or three rounds usually find all of them.

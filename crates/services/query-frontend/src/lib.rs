@@ -18,6 +18,7 @@ pub mod hourly_sums;
 pub mod budget;
 pub mod coverage;
 pub mod selection;
+pub mod restrict;
 mod functions;
 mod window_totals;
 mod profile_reads;

@@ -34,12 +34,11 @@ use flamelake_rpc::large_answers::run_blocking;
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 
 use self::goroutines::runtime_frames_to_trim;
-pub use self::types::{
-    ANY_TYPE, StoredSelections, join_first_names, missing_data_notes, presumed_type, restrict_to_services,
-};
+pub use self::types::{ANY_TYPE, StoredSelections, join_first_names, missing_data_notes, presumed_type};
 use crate::QueryFrontend;
 use crate::coverage::CoverageInput;
 use crate::request::Request;
+use crate::restrict::restrict_to_services;
 
 /// How much detail a caller needs from a selection. With less detail, similar processes may be read as one *pool*, which is cheaper than
 /// reading each process.

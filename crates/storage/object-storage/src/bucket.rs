@@ -2,44 +2,42 @@
 
 pub(crate) mod arbiter;
 mod create;
+pub(crate) mod credentials;
 mod folders;
 mod health;
 pub(crate) mod local_cache;
+mod request;
 pub(crate) mod size_limit;
 pub(crate) mod upload;
 
 use std::fmt;
 use std::ops::Range;
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use bytes::Bytes;
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::{SharedClock, SystemClock};
-use futures::future::{Either, select};
 use futures::stream::{self, StreamExt, TryStreamExt};
 use object_store::list::PaginatedListStore;
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutPayload, WriteMultipart};
 use prometheus::Registry;
 use tokio::sync::Semaphore;
-use tracing::{Instrument as _, Span};
 
 use self::arbiter::ConcurrentWriteArbiter;
+use self::credentials::CredentialRenewal;
 use self::health::BucketHealth;
 use self::local_cache::ObjectDiskCache;
 use self::size_limit::SizeLedger;
 use self::upload::ObjectUpload;
 use crate::disk::{Disk, DiskShortage, FreeSpaceLevel, SpacePurpose};
 use crate::error::StorageError;
-use crate::hedge::{HedgeBudget, hedged};
+use crate::hedge::HedgeBudget;
 use crate::leftovers::is_file_of_finder;
 use crate::metrics::Metrics;
-use crate::open::renewal::Renewal;
 use crate::ranges;
-use crate::retry::{RetryPolicy, is_transient};
+use crate::retry::RetryPolicy;
 
 /// Maximum number of objects in one listing. More is an error, which keeps memory bounded.
 const LIST_OBJECTS_MAX: usize = 2_000_000;
@@ -134,8 +132,8 @@ struct Inner {
     disk: Option<Arc<Disk>>,
     sizes: Option<Arc<SizeLedger>>,
     health: Arc<BucketHealth>,
-    /// Builds the clients of a remote store again when its credentials change.
-    renewal: Option<Arc<Renewal>>,
+    /// `None` for a local folder.
+    renewal: Option<Arc<dyn CredentialRenewal>>,
     /// Whether the store has refused to list from a key, as the directory buckets of S3 do.
     lacks_listing_offsets: Arc<AtomicBool>,
 }
@@ -198,15 +196,8 @@ impl Bucket {
         Self { inner: Arc::new(Inner { pages, ..self.clone_inner() }) }
     }
 
-    pub(crate) fn with_renewal(self, renewal: Option<Arc<Renewal>>) -> Self {
+    pub(crate) fn with_renewal(self, renewal: Option<Arc<dyn CredentialRenewal>>) -> Self {
         Self { inner: Arc::new(Inner { renewal, ..self.clone_inner() }) }
-    }
-
-    /// Reads the files with the store's credentials and CA certificates again, and returns whether they have changed. After an error, the
-    /// last valid ones stay in use.
-    pub async fn reload_credentials(&self) -> Result<bool, StorageError> {
-        let Some(renewal) = &self.inner.renewal else { return Ok(false) };
-        renewal.renew_if_changed(&self.path("get", health::KEY)?, &self.inner.clock).await
     }
 
     /// Whether listings from a key read the whole folder, because the store has refused to begin at a key.
@@ -611,130 +602,6 @@ impl Bucket {
 
     pub(crate) fn count_bytes(&self, direction: &str, bytes: usize) {
         self.inner.metrics.bytes.with_label_values(&[direction]).inc_by(bytes as u64);
-    }
-
-    /// Runs a read request. If it is slow, the same request is sent a second time, and the first response is used.
-    async fn read<T, F: Future<Output = Result<T, object_store::Error>>>(
-        &self,
-        operation: &'static str,
-        key: &str,
-        bytes: u64,
-        attempt: impl Fn() -> F,
-    ) -> Result<T, StorageError> {
-        let Inner { clock, retry, metrics, hedges, .. } = &*self.inner;
-        if retry.hedge_after.is_zero() {
-            return self.request(operation, key, bytes, attempt).await;
-        }
-        // Large reads naturally take longer, so add one second per 16 MiB.
-        let after = retry.hedge_after + Duration::from_secs(bytes >> 24);
-        let count = || metrics.hedges.inc();
-        self.request(operation, key, bytes, || hedged(clock, after, hedges, count, &attempt)).await
-    }
-
-    /// Runs one attempt with a timeout. If it fails or is late, the bucket's health is tested.
-    async fn run_attempt<T>(
-        &self,
-        operation: &'static str,
-        key: &str,
-        bytes: u64,
-        attempt: impl Future<Output = Result<T, object_store::Error>>,
-    ) -> Result<T, StorageError> {
-        let Inner { clock, retry, health, .. } = &*self.inner;
-        let timeout = retry.timeout_for(bytes);
-        let deadline = health.wait_for_deadline(clock, operation, bytes, timeout);
-        let result = match select(pin!(attempt), pin!(deadline)).await {
-            Either::Left((result, _)) => result.map_err(|source| StorageError::from_store(operation, key, source)),
-            Either::Right(_) => Err(StorageError::TimedOut {
-                operation,
-                key: key.to_owned(),
-                timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
-            }),
-        };
-        health.record(operation, &result, clock.monotonic());
-        result
-    }
-
-    /// Runs a request that cannot be retried.
-    pub(crate) async fn request_once<T>(
-        &self,
-        operation: &'static str,
-        key: &str,
-        bytes: u64,
-        attempt: impl Future<Output = Result<T, object_store::Error>>,
-    ) -> Result<T, StorageError> {
-        let Inner { clock, metrics, .. } = &*self.inner;
-        let started = clock.monotonic();
-        let request = self.run_attempt(operation, key, bytes, attempt);
-        let result = request.instrument(span_of(operation, key)).await;
-        let taken = clock.monotonic().saturating_sub(started).as_secs_f64();
-        metrics.requests.with_label_values(&[operation, outcome(&result)]).observe(taken);
-        result
-    }
-
-    /// Runs one operation with timeouts, retries and pauses, and measures it as a whole.
-    pub(crate) async fn request<T, F: Future<Output = Result<T, object_store::Error>>>(
-        &self,
-        operation: &'static str,
-        key: &str,
-        bytes: u64,
-        attempt: impl Fn() -> F,
-    ) -> Result<T, StorageError> {
-        let Inner { clock, retry, metrics, .. } = &*self.inner;
-        let started = clock.monotonic();
-        let span = span_of(operation, key);
-        let mut number = 1;
-        let result = loop {
-            let request = self.run_attempt(operation, key, bytes, attempt());
-            let result = request.instrument(span.clone()).await;
-            let error = match result {
-                Ok(value) => break Ok(value),
-                Err(error) => error,
-            };
-            let throttled = retry.throttled_pause(&error, clock.monotonic().saturating_sub(started), clock);
-            if throttled.is_none() && (number >= retry.attempts_max || !is_transient(&error)) {
-                break Err(error);
-            }
-            log_retry(operation, key, number, &error);
-            metrics.retries.with_label_values(&[operation]).inc();
-            clock.sleep(throttled.unwrap_or_else(|| retry.pause(number, clock))).await;
-            number += u32::from(throttled.is_none());
-        };
-        let taken = clock.monotonic().saturating_sub(started).as_secs_f64();
-        metrics.requests.with_label_values(&[operation, outcome(&result)]).observe(taken);
-        result
-    }
-}
-
-fn log_retry(operation: &str, key: &str, number: u32, error: &StorageError) {
-    let cause = error as &dyn std::error::Error;
-    // Log a timeout as a warning, unlike other retried errors, because it explains a long wait that users notice.
-    if matches!(error, StorageError::TimedOut { .. }) {
-        tracing::warn!(operation, key, number, error = cause, "a request to the object store timed out; retrying");
-    } else {
-        tracing::debug!(operation, key, number, error = cause, "a request to the object store failed; retrying");
-    }
-}
-
-/// Creates the tracing span of one storage operation, which covers all its attempts. The span's target, `flamelake_telemetry::SPAN`, puts
-/// it into the traces that Flamelake exports about itself.
-fn span_of(operation: &'static str, key: &str) -> Span {
-    tracing::trace_span!(target: "flamelake::span", "bucket", otel.name = format!("bucket {operation}"), key)
-}
-
-fn outcome<T>(result: &Result<T, StorageError>) -> &'static str {
-    match result {
-        Ok(_) => "ok",
-        Err(StorageError::NotFound { .. }) => "not_found",
-        Err(StorageError::OutOfSpace { .. } | StorageError::OnlyReserveLeft | StorageError::NoRoom { .. }) => {
-            "out_of_space"
-        }
-        Err(StorageError::TimedOut { .. }) => "timed_out",
-        Err(
-            StorageError::Unusable { .. }
-            | StorageError::Undecided { .. }
-            | StorageError::ArbiterListing { .. }
-            | StorageError::Other { .. },
-        ) => "error",
     }
 }
 

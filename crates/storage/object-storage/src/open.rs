@@ -5,7 +5,7 @@ mod checksums;
 mod endpoint;
 mod federation;
 mod gcs;
-pub(crate) mod renewal;
+mod renewal;
 mod s3;
 
 use std::path::Path;
@@ -20,6 +20,7 @@ use object_store::{BackoffConfig, ClientOptions, ObjectStore, RetryConfig};
 
 use self::renewal::Renewal;
 use crate::address_style::DetectedStyle;
+use crate::bucket::credentials::CredentialRenewal;
 use crate::config::FilesystemConfig;
 use crate::disk::Disk;
 use crate::faulty::{FaultyStore, StorageFaults};
@@ -85,6 +86,7 @@ impl Bucket {
         };
         let uploads = uploads.map(|store| store as Arc<dyn ObjectStore>);
         let pages = pages.map(|store| store as Arc<dyn PaginatedListStore>);
+        let renewal = renewal.map(|renewal| renewal as Arc<dyn CredentialRenewal>);
         let bucket = Self::from_store(store, retry, deps).with_uploads(uploads).with_pages(pages).with_renewal(renewal);
         let bucket = if config.backend == "gcs" { bucket.with_soft_delete() } else { bucket };
         let bucket = if config.backend == "azure" { bucket.with_possible_folders() } else { bucket };

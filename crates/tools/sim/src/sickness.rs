@@ -8,7 +8,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 
 use crate::plan::{Plan, SERVICES, TENANTS};
-use crate::step::{EtcdFault, ProcessKind, Step, StoreFaultRates};
+use crate::step::{EtcdFault, LinkFault, ProcessKind, Step, StoreFaultRates};
 use crate::world::{ETCD, STORE};
 
 /// How long pushes and queries may fail after a member has fallen sick or recovered.
@@ -21,27 +21,6 @@ const FRONTS: [&str; 2] = ["f0", "f1"];
 /// The time from one fault to the next. Its pushes and queries end before the next one begins.
 const PHASE: Duration = Duration::from_secs(60);
 const QUIET_END: Duration = Duration::from_secs(8);
-
-/// How the link from one member to the object store or to etcd is broken.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LinkFault {
-    /// Every request is refused.
-    Fails,
-    /// Every request takes this much longer.
-    Slow(Duration),
-    /// No request gets a response.
-    Hangs,
-}
-
-impl LinkFault {
-    /// The time that the fault adds to a request.
-    pub(crate) fn delay(self) -> Duration {
-        match self {
-            Self::Slow(delay) => delay,
-            Self::Fails | Self::Hangs => Duration::ZERO,
-        }
-    }
-}
 
 /// Whether the run of this seed is one of sickness. The numbers are chosen so that these runs meet every layout.
 pub(crate) fn is_run_of_sickness(seed: u64) -> bool {

@@ -4,7 +4,6 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::mistake::Mistake;
-use crate::sickness::LinkFault;
 
 /// The kind of a simulated process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,6 +11,27 @@ pub(crate) enum ProcessKind {
     Ingester,
     FrontEnd,
     Compactor,
+}
+
+/// How the link from one member to the object store or to etcd is broken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LinkFault {
+    /// Every request is refused.
+    Fails,
+    /// Every request takes this much longer.
+    Slow(Duration),
+    /// No request gets a response.
+    Hangs,
+}
+
+impl LinkFault {
+    /// The time that the fault adds to a request.
+    pub(crate) fn delay(self) -> Duration {
+        match self {
+            Self::Slow(delay) => delay,
+            Self::Fails | Self::Hangs => Duration::ZERO,
+        }
+    }
 }
 
 /// One scheduled action of a simulation run. Processes are identified by their name in the cluster.

@@ -22,8 +22,7 @@ use self::store::Objects;
 use crate::endpoints::PeerApis;
 use crate::mistake::RETENTION;
 use crate::plant::PlantedBug;
-use crate::sickness::LinkFault;
-use crate::step::{Step, StoreFaultRates};
+use crate::step::{LinkFault, Step, StoreFaultRates};
 
 /// The start time of every simulation, 2026-11-22T15:00:00Z.
 pub(crate) const EPOCH_NS: i64 = 1_795_359_600_000_000_000;

@@ -19,6 +19,7 @@ mod validate;
 mod language;
 mod id_map;
 mod stack_ids;
+mod type_id;
 mod sample_types;
 mod go_fixes;
 mod demangle;
@@ -52,7 +53,7 @@ pub use language::Language;
 pub use merge::{
     FunctionToIntern, LABEL_MARKER_FUNCTION_NAME, MappingDescriptor, MappingRef, PprofBuilder, PprofMetadata,
 };
-pub use series_labels::{intern_series_labels, sanitise_profile_type_part, series_fingerprint, series_labels};
+pub use series_labels::{intern_series_labels, series_fingerprint, series_labels};
 pub use split::{GroupLabel, SameLabelSampleGroup, SamplesGroupedByLabels};
 pub use sum::PprofMerger;
 pub use tables::{
@@ -60,5 +61,6 @@ pub use tables::{
     SymbolFlags,
 };
 pub use truncate::{FlameGraphCutoff, SamplesDifferFromFlameGraph};
+pub use type_id::sanitise_profile_type_part;
 pub use validate::ProfileLimits;
 pub use write::{ReencodingRequired, UnsymbolisedLocationPolicy, try_append_pprof_metadata};

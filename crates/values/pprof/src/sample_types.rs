@@ -7,8 +7,8 @@ use hashbrown::HashMap;
 
 use crate::error::DecodeError;
 use crate::scan::ScannedProfile;
-use crate::series_labels::sanitise_profile_type_part;
 use crate::texts::StringBuffers;
+use crate::type_id::sanitise_profile_type_part;
 
 type Type<'a> = (Cow<'a, str>, Cow<'a, str>);
 

@@ -1,11 +1,10 @@
 //! The full label set of a stored series (docs/compatibility/ingest.md#series-and-their-types).
 
-use std::borrow::Cow;
-
 use flamelake_model::{LabelInterner, Labels, label_name};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::frame::{ProfileFrame, SameLabelSampleRange};
+use crate::type_id::sanitise_profile_type_part;
 
 /// Returns the labels of the series that stores the value column `sample_type_index` of a group of samples. They are the group's labels
 /// plus `__type__`, `__unit__` and `__profile_type__`.
@@ -69,12 +68,4 @@ pub fn series_fingerprint(profile: &ProfileFrame, samples: &SameLabelSampleRange
 fn group_name<'a>(frame: &'a ProfileFrame, group: &SameLabelSampleRange) -> &'a str {
     let own = group.labels.iter().find(|(name, _)| frame.strings.get(*name) == label_name::NAME);
     own.map_or_else(|| frame.strings.get(frame.name), |(_, value)| frame.strings.get(*value))
-}
-
-/// Makes a string safe as one part of a profile type id, where colons separate the parts and a brace starts the selector of a query. For
-/// example, perf's `cycles:u` becomes `cycles_u`.
-pub fn sanitise_profile_type_part(text: &str) -> Cow<'_, str> {
-    let is_other = |char: char| matches!(char, ':' | '{' | '}') || char.is_control();
-    let text = text.trim();
-    if text.contains(is_other) { text.replace(is_other, "_").into() } else { text.into() }
 }

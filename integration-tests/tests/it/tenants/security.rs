@@ -66,7 +66,7 @@ async fn secrets_stand_in_no_log_page_metric_or_error() -> anyhow::Result<()> {
     yaml += "vcs.github.client-id: someone\n";
     // These keys are not typed as secrets, but people put passwords into URLs and use variables for any key.
     yaml += &format!("symbolizer.debuginfod-urls: ['http://ann:{}@127.0.0.1:9']\n", canary("url"));
-    yaml += "storage.s3.access-key-id: ${CANARY_VARIABLE}\n";
+    yaml += "storage.s3.region: ${CANARY_VARIABLE}\n";
     let config = folder.path().join("flamelake.yaml");
     std::fs::write(&config, yaml)?;
     let variable = canary("variable");

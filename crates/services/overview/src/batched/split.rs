@@ -8,7 +8,7 @@ use flamelake_model::label_name::SERVICE_NAME;
 use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::selector::{MatchOp, Selector};
 use flamelake_model::{Labels, StatusError, is_gauge_profile_type};
-use flamelake_query_frontend::selection::restrict_to_services;
+use flamelake_query_frontend::restrict::restrict_to_services;
 use flamelake_query_model::coverage::Coverage;
 use flamelake_query_model::function_series::FunctionSeriesResult;
 use flamelake_query_model::query::{Kind, PartialResult, Query};

@@ -19,6 +19,7 @@ use flamelake_readings::type_name::{is_cpu_profile_type, sample_unit_of};
 use crate::QueryFrontend;
 use crate::coverage::CoverageInput;
 use crate::request::Request;
+use crate::restrict::{restrict_to_services, restrict_to_values};
 
 /// A placeholder profile type ID with valid syntax. It lets a request be validated before a name such as `cpu` has been resolved to the
 /// stored profile types.
@@ -324,29 +325,4 @@ pub fn join_first_names(names: &[impl AsRef<str>]) -> String {
         0 => listed,
         more => format!("{listed} and {more} more"),
     }
-}
-
-/// Restricts a selection to the named services if `op` is `Matches`, or to all other services if it is `MatchesNot`.
-pub fn restrict_to_services(
-    selection: &Selection,
-    op: MatchOp,
-    services: &[impl AsRef<str>],
-) -> Result<Selection, StatusError> {
-    restrict_to_values(selection, label_name::SERVICE_NAME, op, services)
-}
-
-fn restrict_to_values(
-    selection: &Selection,
-    label: &str,
-    op: MatchOp,
-    values: &[impl AsRef<str>],
-) -> Result<Selection, StatusError> {
-    let escape = |name: &str| -> String {
-        name.chars()
-            .flat_map(|char| r"\.+*?()|[]{}^$".contains(char).then_some('\\').into_iter().chain([char]))
-            .collect()
-    };
-    let pattern = values.iter().map(|name| escape(name.as_ref())).collect::<Vec<_>>().join("|");
-    let matcher = Selector::from_matchers(vec![Matcher::new(label, op, &pattern)?]);
-    Ok(Selection { selector: selection.selector.clone().and(matcher), ..selection.clone() })
 }

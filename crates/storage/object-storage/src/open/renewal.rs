@@ -19,6 +19,7 @@ use parking_lot::{Mutex, RwLock};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::{Remote, RemoteClients, gcs, unusable};
+use crate::bucket::credentials::CredentialRenewal;
 use crate::failure::Failure;
 use crate::{StorageConfig, StorageError};
 
@@ -27,7 +28,7 @@ const TEST_TIMEOUT: Duration = Duration::from_secs(5);
 type OpenFn = Box<dyn Fn(&StorageConfig) -> Result<RemoteClients, StorageError> + Send + Sync>;
 
 /// The clients of a remote store, and what is needed to build them again.
-pub(crate) struct Renewal {
+pub(super) struct Renewal {
     config: StorageConfig,
     open: OpenFn,
     /// A hash of the credentials with which the clients were built.
@@ -45,12 +46,13 @@ impl Renewal {
         let replaceable = |client| Arc::new(ReplaceableStore(RwLock::new(client)));
         Ok(Self { config, open, in_use, requests: replaceable(requests), uploads: replaceable(uploads) })
     }
+}
 
-    /// Returns whether the credentials have changed. After an error, the clients stay as they are.
-    ///
-    /// New credentials are tried on the object `test` first. They may not be valid yet, or a new secret may belong to a key's ID that this
-    /// process does not know, because that is not in a file.
-    pub(crate) async fn renew_if_changed(&self, test: &Path, clock: &SharedClock) -> Result<bool, StorageError> {
+#[async_trait::async_trait]
+impl CredentialRenewal for Renewal {
+    /// New credentials may not be valid yet. Or a new secret may belong to a key's ID that this process does not know, because that is not
+    /// in a file.
+    async fn renew_if_changed(&self, test: &Path, clock: &SharedClock) -> Result<bool, StorageError> {
         let config = reread_secrets(&self.config)?;
         let credentials = hash_credentials(&config);
         if *self.in_use.lock() == credentials {

@@ -17,8 +17,7 @@ use flamelake_runtime::clock::SharedClock;
 use futures::StreamExt;
 use rand::RngExt;
 
-use crate::sickness::LinkFault;
-use crate::step::EtcdFault;
+use crate::step::{EtcdFault, LinkFault};
 use crate::world::{ETCD, Event, ProcessId, World};
 
 /// The timeout of a call to etcd.

@@ -16,7 +16,7 @@ use object_store::{
 use rand::RngExt;
 
 use crate::report::CatalogCommitCounts;
-use crate::sickness::LinkFault;
+use crate::step::LinkFault;
 use crate::world::{Event, ProcessId, STORE, World};
 
 /// How long a request is delayed, in milliseconds, if a fault makes it arrive late or a second time. The delay exceeds the client's

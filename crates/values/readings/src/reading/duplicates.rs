@@ -198,14 +198,14 @@ impl<'a> Search<'a> {
         periods.filter(move |(at, _)| is_left_out.is_none_or(|is_left_out| !is_left_out[*at]))
     }
 
-    /// Finds the periods of the process `other` that lie in the time that the process `kept` has `covered`.
+    /// Finds the periods of the process `other` that are within the time that the process `kept` has `covered`.
     fn find_candidate(&self, kept: usize, covered: &[(i64, i64)], other: usize) -> Option<Candidate> {
         let (first_ms, last_ms) = (covered.first()?.0, covered.last()?.1);
         let (other_first_ms, other_last_ms) = self.processes[other].lifetime()?;
         if other_last_ms <= first_ms || last_ms <= other_first_ms {
             return None;
         }
-        // Two profilers push at different moments. So at each end of the range, one has a profile that the other lacks.
+        // Two profilers push at different moments. So at each end of the range, one of them can have a profile more.
         let pushes: u64 = self.processes[kept].periods.iter().map(|period| period.pushes).sum();
         let longest_ms = self.processes[kept].periods.iter().map(ProfilingPeriod::mean_duration_ms).max()?;
         let edge_ms = (length(covered) / pushes.max(1) as i64).max(longest_ms).saturating_add(DELIVERY_MS);

@@ -9,7 +9,7 @@
 use flamelake_model::push_summary::{CONTINUOUS_PROFILING_GAP_MAX_MS, PushSummary};
 
 use super::steady::SteadyRun;
-use super::workers::list_worker_intervals_ms;
+use super::workers::{OVERLAP_FACTOR, list_worker_intervals_ms};
 
 /// A gap between two pushes that is longer than this is never taken for the regular push interval, even if such gaps recur. The value
 /// allows for one scrape per hour.
@@ -17,9 +17,6 @@ const HOLD_MAX_MS: i64 = 75 * 60_000;
 /// Two gaps between pushes count as the same regular interval if they differ by at most this factor, which allows for
 /// one missed push.
 const RHYTHM_FACTOR: f64 = 2.5;
-/// If the durations of profiles add up to more than this multiple of the time that they cover, they come from several
-/// processes with the same labels.
-pub(super) const OVERLAP_FACTOR: f64 = 1.2;
 /// A push may arrive slightly early. If at least this fraction of the previous profile's duration has passed, the two profiles are treated
 /// as consecutive instead of overlapping.
 const EARLY_PART: f64 = 0.9;

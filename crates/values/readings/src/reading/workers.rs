@@ -5,8 +5,10 @@
 use flamelake_model::push_summary::{CONTINUOUS_PROFILING_GAP_MAX_MS, PushSummary};
 
 use super::ProcessPushHistory;
-use super::periods::OVERLAP_FACTOR;
 
+/// If the durations of profiles add up to more than this multiple of the time that they cover, they come from several
+/// processes with the same labels.
+pub(super) const OVERLAP_FACTOR: f64 = 1.2;
 /// Two snapshots are from different workers if they are less than this fraction of the shorter one's duration apart. Of two workers, each
 /// snapshot is at most half an interval from one of the other.
 const APART_PART: f64 = 2.0 / 3.0;
