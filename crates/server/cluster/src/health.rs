@@ -36,7 +36,9 @@ impl OwnHealth {
     }
 
     fn suspect(&self, cause: &str) {
-        self.0.lock().iter().filter(|check| check.cause() == cause).for_each(|check| check.suspect());
+        for check in self.0.lock().iter().filter(|check| check.cause() == cause) {
+            check.suspect();
+        }
     }
 }
 

@@ -123,7 +123,8 @@ async fn a_process_with_two_profilers_counts_once_except_in_the_api_of_pyroscope
         let request =
             json!({ "profileTypeID": CPU, "labelSelector": "{}", "start": start * 1000, "end": (start + 600) * 1000 });
         let (_, answer) = client.json("querier.v1.QuerierService/SelectMergeStacktraces", &request).await?;
-        ensure!(answer["flamegraph"]["total"] == (1800 * SECOND).to_string(), "{answer}");
+        let expected = (1800 * SECOND).to_string();
+        ensure!(answer["flamegraph"]["total"] == expected, "{answer}");
     }
     Ok(())
 }

@@ -22,7 +22,9 @@ pub type HealthByMember = BTreeMap<(MemberId, Ulid), MemberHealth>;
 
 /// Relieves each sick member of the roles for which a member in better health can work.
 pub(crate) fn relieve_sick_members(members: &mut [MemberStatus]) {
-    members.iter_mut().for_each(|seen| seen.relieved_roles.clear());
+    for seen in members.iter_mut() {
+        seen.relieved_roles.clear();
+    }
     for role in ClusterRole::ALL {
         let can_work = |seen: &&MemberStatus| match role {
             ClusterRole::Ingester => seen.accepts_pushes(),

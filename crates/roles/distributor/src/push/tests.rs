@@ -10,7 +10,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use flamelake_api::push::v1::PushRequest;
 use flamelake_api::roles::{AppendRequest, Budget, IngesterAppendApi, ProfileToAppend};
-use flamelake_config::{ConfigValueType, Limits};
+use flamelake_config::Limits;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_pprof::frame::ProfileFrame;
 use flamelake_testkit::profile::gzip;

@@ -31,7 +31,7 @@ impl Bucket {
     }
 
     /// Runs one attempt with a timeout. If it fails or is late, the bucket's health is tested.
-    async fn run_attempt<T>(
+    pub(super) async fn run_attempt<T>(
         &self,
         operation: &'static str,
         key: &str,
