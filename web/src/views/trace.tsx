@@ -50,7 +50,11 @@ export function Trace({ id }: { id: string }) {
           <Notes notes={report.notes} />
           <div className="overview-tables">
             {report.parts.map((part) => (
-              <Part key={`${part.to.service} ${part.to.kind} ${part.to.labels}`} part={part} traceId={report.trace_id} />
+              <Part
+                key={`${part.to.service} ${part.to.kind} ${part.to.labels}`}
+                part={part}
+                traceId={report.trace_id}
+              />
             ))}
           </div>
           {report.waits.length > 0 && (
