@@ -1,6 +1,6 @@
 //! Matches anonymous functions, such as closures and the handlers of Express, between builds.
 //!
-//! Node.js names such a function after its position, as in `(anonymous:L#34:C#20)`, and compilers [number](super::numbered) it. Code that
+//! Node.js names such a function after its position, as in `(anonymous:L#34:C#20)`, and compilers number it (`numbered.rs`). Code that
 //! is added above it changes that name, but not its column, and not its order in its *family*: its file, or the function that contains it.
 //! The functions of a family that cannot be matched count as one, because a wrong match would look like a regression.
 
