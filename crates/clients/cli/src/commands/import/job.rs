@@ -193,10 +193,10 @@ impl Job {
         let pushed = retry_transient(async || self.target.push(request).await).await;
         pushed.map_err(|error| match error.to_string() {
             text if text.contains("too old") || text.contains("window") => anyhow::Error::from(error).context(
-                "the target server rejects old profiles: set reject_older_than: 0 for the tenant during the import",
+                "the target server rejects old profiles: ask its operator to set reject_older_than: 0 for the tenant during the import",
             ),
             text if text.contains("retention_period") => anyhow::Error::from(error).context(
-                "the target server does not keep profiles this old: raise retention_period, or use a later --from",
+                "the target server does not keep profiles this old: use a later --from, or ask its operator for a longer retention_period",
             ),
             _ => error.into(),
         })

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
 use flamelake_api::types::v1::Labels;
+use flamelake_model::selector::Selector;
 
 /// The label that holds a series' profile type.
 const PROFILE_TYPE: &str = "__profile_type__";
@@ -64,9 +65,9 @@ pub(super) fn windows(start: i64, end: i64, step_ms: i64, points_max: usize) -> 
 impl Unit {
     /// Returns a selector that matches this series only, and not those with additional labels.
     pub(super) fn selector(&self) -> String {
-        let has = self.labels.iter().map(|(name, value)| format!("{name}={}", quoted(value)));
-        let has_not = self.absent.iter().map(|name| format!("{name}=\"\""));
-        format!("{{{}}}", has.chain(has_not).collect::<Vec<_>>().join(","))
+        let has = self.labels.iter().map(|(name, value)| (name, value.as_str()));
+        let has_not = self.absent.iter().map(|name| (name, ""));
+        has.chain(has_not).fold(Selector::all(), |selector, (name, value)| selector.with_equal(name, value)).to_string()
     }
 
     /// The labels with which this series is pushed to the target server. They include `__delta__=false`, which stops the server from
@@ -103,20 +104,6 @@ impl Unit {
     }
 }
 
-fn quoted(value: &str) -> String {
-    let mut out = String::from('"');
-    for character in value.chars() {
-        match character {
-            '"' => out += "\\\"",
-            '\\' => out += "\\\\",
-            '\n' => out += "\\n",
-            other => out.push(other),
-        }
-    }
-    out.push('"');
-    out
-}
-
 #[cfg(test)]
 mod tests {
     use flamelake_api::types::v1::LabelPair;
@@ -140,6 +127,13 @@ mod tests {
         let selectors: Vec<String> = units(sets).unwrap().iter().map(Unit::selector).collect();
         assert_eq!(selectors, [r#"{pod="x\"y",service_name="a"}"#, r#"{service_name="a",pod=""}"#]);
         assert!(units(vec![set(&[("service_name", "a")])]).is_err());
+    }
+
+    #[test]
+    fn a_label_name_with_dots_is_quoted() {
+        let sets = vec![set(&[(PROFILE_TYPE, CPU), ("otel.scope.name", "python")]), set(&[(PROFILE_TYPE, CPU)])];
+        let selectors: Vec<String> = units(sets).unwrap().iter().map(Unit::selector).collect();
+        assert_eq!(selectors, [r#"{"otel.scope.name"=""}"#, r#"{"otel.scope.name"="python"}"#]);
     }
 
     #[test]
