@@ -13,6 +13,8 @@ if [ "$(basename "$program")" = minio ]; then
     cp "$key" "$folder/certificates/private.key"
   fi
   export MINIO_ROOT_USER=$user MINIO_ROOT_PASSWORD=$secret MINIO_BROWSER=off MINIO_UPDATE=off
+  # The one key of its key management service. It applies only to requests that ask for encryption.
+  export MINIO_KMS_SECRET_KEY=test-key:MDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDA=
   exec "$program" server --quiet --address "$address" --certs-dir "$folder/certificates" "$folder/objects"
 fi
 

@@ -10,7 +10,10 @@ use flamelake_tenant_rules::recording_rule::ConfiguredRecordingRules;
 use flamelake_tenant_rules::relabel::RelabelRules;
 use flamelake_tenant_rules::usage_group::{UsageGroupSamplingRules, UsageGroups};
 
-use crate::{BuiltInRelabelRulesPosition, ByteSize, ReceiverConfig, Secret, TenantPrefix};
+use crate::{
+    BlockedQueries, BuiltInRelabelRulesPosition, ByteSize, KmsKeyId, ReceiverConfig, ReceiverHosts, Secret, SseType,
+    TenantPrefix,
+};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
@@ -116,6 +119,9 @@ crate::section! {
         /// Maximum number of queries of a tenant that one querier runs at the same time. Further queries wait. 0 = only
         /// `querier.max-concurrent` applies.
         "querier.max-query-concurrency" => pub max_query_concurrency: usize = 0,
+        /// Rules for queries that are refused, at most 100. A rule has a `pattern` that the selector contains, a `longer_than` that the
+        /// time range exceeds, or both. With `regex: true`, the pattern is a regular expression. The client sees the rule's `reason`.
+        "querier.blocked-queries" => pub blocked_queries: BlockedQueries = BlockedQueries::default(),
         /// Maximum number of asynchronous queries of a tenant that run at the same time, over all queriers. Further queries are refused. 0
         /// = asynchronous queries are disabled.
         "query-frontend.max-async-query-concurrency" => pub max_async_query_concurrency: usize = 5,
@@ -151,6 +157,9 @@ crate::section! {
         /// Chats and Alertmanagers that get the tenant's findings besides the webhook, each with a `name`, a `url` and the `kinds` that
         /// it wants.
         "findings.receivers" => pub findings_receivers: Vec<ReceiverConfig> = Vec::new(),
+        /// Hosts to which the tenant may send findings with receivers of its own, such as `hooks.slack.com:443`. `*.example.org` allows
+        /// all subdomains, and a host without a port allows all ports. Empty: the tenant cannot have receivers of its own.
+        "findings.receiver-hosts" => pub findings_receiver_hosts: ReceiverHosts = ReceiverHosts::default(),
         /// PromQL query that returns the requests per second of a service. `$service` in it stands for the service's name. Without this
         /// query, a uniform slowdown of all code looks like more requests, and is not reported as a regression.
         "findings.requests-query" => pub findings_requests_query: String = String::new(),
@@ -164,6 +173,9 @@ crate::section! {
         "retention-includes-uploads" => pub retention_includes_uploads: bool = false,
         /// Maximum size of a tenant's blocks and uploaded files. Above it, pushes and uploads fail with `resource_exhausted`, and nothing is deleted. 0 = no limit.
         "distributor.max-stored-bytes" => pub max_stored_bytes: ByteSize = ByteSize(0),
+        /// Maximum uncompressed size of the profiles that a tenant may push per calendar month, in UTC. From 80 % on, the tenant sees a
+        /// warning. At the limit, pushes fail with `resource_exhausted` until the month ends. 0 = no limit.
+        "distributor.monthly-quota-bytes" => pub monthly_quota_bytes: ByteSize = ByteSize(0),
         /// How long profiles are kept in reduced form, as one summed profile per service and hour. If it is longer than `retention-period`,
         /// older profiles are replaced by such hourly sums instead of being deleted. 0 = no sums are made, and existing ones follow
         /// `retention-period`. Any other value shorter than `retention-period` is refused.
@@ -171,6 +183,12 @@ crate::section! {
         /// Labels that are kept, besides the service, when old profiles are summed per hour (see `hourly-retention-period`). All other
         /// labels are then lost for good.
         "hourly-labels" => pub hourly_labels: Vec<String> = list_labels(&[WellKnownLabelKind::Version, WellKnownLabelKind::Environment, WellKnownLabelKind::Container]),
+        /// Server-side encryption to request from S3 for the tenant's blocks and documents: `SSE-S3` or `SSE-KMS`. Empty:
+        /// `storage.s3.sse.type` applies.
+        "s3-sse-type" => pub s3_sse_type: SseType = SseType::Inherited,
+        /// ID, ARN or alias of the KMS key for the tenant's new blocks and documents on S3. A key implies `SSE-KMS`, whatever `s3-sse-type`
+        /// is. It does not cover the write-ahead log, which all tenants share. Empty: `s3-sse-type` applies, with the default key.
+        "s3-sse-kms-key-id" => pub s3_sse_kms_key_id: KmsKeyId = KmsKeyId::default(),
     }
 }
 

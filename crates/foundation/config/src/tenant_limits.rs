@@ -18,6 +18,8 @@ pub struct TenantLimits {
     file: Option<PathBuf>,
     state: RwLock<State>,
     lives: TenantLives,
+    /// Whether the bucket cannot encrypt each tenant in its own way.
+    lacks_s3: bool,
 }
 
 /// The value that one limit has for a tenant, and the layer that sets it.
@@ -86,9 +88,32 @@ impl TenantLimits {
         defaults.validate_hourly_retention("the configuration")?;
         let defaults = Arc::new(defaults);
         let state = RwLock::new(State { of_file: LimitsFile::new(Arc::clone(&defaults)), ..State::default() });
-        let limits = Self { defaults, file: overrides_file, state, lives: TenantLives::default() };
+        let limits = Self { defaults, file: overrides_file, state, lives: TenantLives::default(), lacks_s3: false };
         limits.reload_if_changed()?;
         Ok(limits)
+    }
+
+    /// Refuses the limits that only S3 can fulfil, now and in all later changes. A key that is silently ignored would be a false promise.
+    pub fn without_s3(self) -> Result<Self, ConfigError> {
+        let limits = Self { lacks_s3: true, ..self };
+        limits.check_encryption(&limits.defaults)?;
+        limits.check_encryption_in(&limits.state.read().unwrap_or_else(PoisonError::into_inner).of_file)?;
+        Ok(limits)
+    }
+
+    fn check_encryption_in(&self, file: &LimitsFile) -> Result<(), ConfigError> {
+        let named = file.list_named_tenants().map(|tenant| file.limits_for(tenant));
+        let mut all = named.chain(file.list_patterns().map(|(_, limits)| limits));
+        all.try_for_each(|limits| self.check_encryption(&limits))
+    }
+
+    fn check_encryption(&self, limits: &Limits) -> Result<(), ConfigError> {
+        let is_set = limits.s3_sse_type != crate::SseType::Inherited || !limits.s3_sse_kms_key_id.as_str().is_empty();
+        if is_set && self.lacks_s3 {
+            let why = "the limits s3_sse_type and s3_sse_kms_key_id require storage.backend=s3: remove them";
+            return Err(ConfigError::Invalid(why.to_owned()));
+        }
+        Ok(())
     }
 
     /// Reloads the file, and returns true if its content has changed. On an error, the last valid limits stay in use.
@@ -99,7 +124,9 @@ impl TenantLimits {
         if state.content.as_ref() == Some(&text) {
             return Ok(false);
         }
-        state.of_file = LimitsFile::parse(&text, &path.display().to_string(), &self.defaults)?;
+        let file = LimitsFile::parse(&text, &path.display().to_string(), &self.defaults)?;
+        self.check_encryption_in(&file)?;
+        state.of_file = file;
         for tenant in state.overrides.keys().chain(state.of_file.list_named_tenants()).cloned().collect::<Vec<_>>() {
             state.combine(&tenant);
         }
@@ -127,6 +154,7 @@ impl TenantLimits {
             .map(|new_value| set_limit(&Limits::default(), limit_name, new_value))
             .transpose()
             .map_err(|error| error.to_string())?;
+        limits.iter().try_for_each(|limits| self.check_encryption(limits)).map_err(|error| error.to_string())?;
         let mut periods = limits.iter().flat_map(|it| [it.retention_period, it.hourly_retention_period]);
         if periods.any(|period| !period.is_zero() && period < crate::SHORTEST_PLAUSIBLE_RETENTION_PERIOD) {
             return Err(format!(

@@ -80,6 +80,7 @@ pub(crate) async fn run(
                     None => None,
                 };
                 let bucket = open_existing_bucket(server, &SystemClock::shared(), &Registry::new())?;
+                let bucket = crate::tenant_keys::for_command(bucket, server)?;
                 let storage = to_place(crate::retention_size::limit(bucket, server), Vec::new(), server);
                 let repair = RepairRequest { storage: &storage, backup: source.as_ref(), tenant, block, at_ms, report };
                 let RepairCounts { blocks, lost, recovered } = repair.run().await?;
@@ -90,7 +91,8 @@ pub(crate) async fn run(
             Action::Restore { at_ms, new_name, undo } => {
                 let backup = require_backup()?;
                 let source = open_backup(backup).await?;
-                let bucket = crate::retention_size::limit(open_target(server)?, server);
+                let bucket = crate::tenant_keys::for_command(open_target(server)?, server)?;
+                let bucket = crate::retention_size::limit(bucket, server);
                 let exclusion = exclude_servers(server, &bucket).await?;
                 let evidence_of_use = exclusion.as_ref().err().cloned();
                 let source = to_place(source.clone(), open_logs(backup, &source).await?, backup);

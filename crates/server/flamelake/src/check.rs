@@ -11,7 +11,7 @@ use flamelake_auth::TokensFile;
 use flamelake_catalog::CATALOG_FORMAT_MAX;
 use flamelake_config::{
     ByteSize, ConfigSection as _, ConfiguredValues, Limits, NumberSpellings, SHORTEST_PLAUSIBLE_RETENTION_PERIOD,
-    TenantLimits, format_duration, parse_duration,
+    format_duration, parse_duration,
 };
 use flamelake_findings::FindingsService;
 use flamelake_object_storage::Bucket;
@@ -105,8 +105,7 @@ pub(crate) fn check_settings(settings: &ServerSettings, values: &ConfiguredValue
     if !settings.auth_tokens_file.is_empty() {
         warnings.extend(TokensFile::open(Path::new(&settings.auth_tokens_file))?.list_warnings());
     }
-    let file = Some(&settings.runtime_config_file).filter(|file| !file.is_empty()).map(Into::into);
-    let limits = TenantLimits::open(settings.limits.clone(), file)?;
+    let limits = crate::tenant_keys::open_limits(settings)?;
     warnings.extend(warn_of_retention("retention-period", limits.defaults()));
     warnings.extend(limits.list_warnings());
     let lines = limits.list_overrides_and_patterns();

@@ -46,6 +46,11 @@ pub(crate) async fn run(words: &[&str], settings: &ServerSettings) -> anyhow::Re
     let clock = SystemClock::shared();
     let registry = Registry::new();
     let bucket = open_existing_bucket(settings, &clock, &registry)?;
+    // A rebuild moves damaged objects within the tenant's folder. The other commands write nothing there.
+    let bucket = match words {
+        ["catalog", "rebuild", _] => crate::tenant_keys::for_command(bucket, settings)?,
+        _ => bucket,
+    };
     let catalog = CatalogStore::new(bucket.clone(), clock, settings.catalog.clone(), &registry);
     let journal = JournalConfig { url: log_url(settings), ..settings.journal.clone() };
     let offline = Offline { bucket, catalog, journal, registry };

@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
-use object_store::aws::AmazonS3;
 use object_store::list::{PaginatedListOptions, PaginatedListResult, PaginatedListStore};
 use object_store::path::Path;
 use object_store::{
@@ -34,9 +33,9 @@ pub(crate) type DetectedStyle = Arc<OnceCell<AddressStyle>>;
 
 /// An S3 client that detects on first use whether the bucket name goes in the path or in the host name.
 #[derive(Clone, Debug)]
-pub(crate) struct AutoStyleStore {
-    in_path: AmazonS3,
-    in_host: AmazonS3,
+pub(crate) struct AutoStyleStore<S> {
+    in_path: S,
+    in_host: S,
     found: DetectedStyle,
 }
 
@@ -53,12 +52,12 @@ enum ProbeResult {
     Failed(Error),
 }
 
-impl AutoStyleStore {
-    pub(crate) fn new(in_path: AmazonS3, in_host: AmazonS3, found: DetectedStyle) -> Self {
+impl<S: ObjectStore> AutoStyleStore<S> {
+    pub(crate) fn new(in_path: S, in_host: S, found: DetectedStyle) -> Self {
         Self { in_path, in_host, found }
     }
 
-    async fn store(&self) -> Result<&AmazonS3> {
+    async fn store(&self) -> Result<&S> {
         Ok(match self.found.get_or_try_init(|| self.find()).await? {
             AddressStyle::Path => &self.in_path,
             AddressStyle::Host => &self.in_host,
@@ -88,7 +87,7 @@ impl AutoStyleStore {
     }
 }
 
-async fn probe(store: &AmazonS3) -> ProbeResult {
+async fn probe(store: &dyn ObjectStore) -> ProbeResult {
     match store.get(&Path::from(NO_OBJECT)).await {
         Ok(_) => ProbeResult::Yes,
         Err(error) => classify(error),
@@ -108,14 +107,14 @@ fn classify(error: Error) -> ProbeResult {
     }
 }
 
-impl fmt::Display for AutoStyleStore {
+impl<S: fmt::Display> fmt::Display for AutoStyleStore<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.in_path.fmt(f)
     }
 }
 
 #[async_trait::async_trait]
-impl ObjectStore for AutoStyleStore {
+impl<S: ObjectStore + Clone> ObjectStore for AutoStyleStore<S> {
     async fn put_opts(&self, location: &Path, payload: PutPayload, opts: PutOptions) -> Result<PutResult> {
         self.store().await?.put_opts(location, payload, opts).await
     }
@@ -153,7 +152,7 @@ impl ObjectStore for AutoStyleStore {
 }
 
 #[async_trait::async_trait]
-impl PaginatedListStore for AutoStyleStore {
+impl<S: ObjectStore + PaginatedListStore> PaginatedListStore for AutoStyleStore<S> {
     async fn list_paginated(&self, prefix: Option<&str>, opts: PaginatedListOptions) -> Result<PaginatedListResult> {
         self.store().await?.list_paginated(prefix, opts).await
     }
@@ -164,7 +163,7 @@ mod tests {
     use std::time::Duration;
 
     use object_store::RetryConfig;
-    use object_store::aws::AmazonS3Builder;
+    use object_store::aws::{AmazonS3, AmazonS3Builder};
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpListener;
 

@@ -3,6 +3,7 @@
 pub(crate) mod arbiter;
 mod create;
 pub(crate) mod credentials;
+pub(crate) mod encryption;
 mod folders;
 mod health;
 pub(crate) mod local_cache;
@@ -21,12 +22,16 @@ use flamelake_runtime::clock::{SharedClock, SystemClock};
 use futures::stream::{self, StreamExt, TryStreamExt};
 use object_store::list::PaginatedListStore;
 use object_store::path::Path;
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutPayload, WriteMultipart};
+use object_store::{
+    CopyOptions, Extensions, ObjectMeta, ObjectStore, ObjectStoreExt, PutMultipartOptions, PutOptions, PutPayload,
+    WriteMultipart,
+};
 use prometheus::Registry;
 use tokio::sync::Semaphore;
 
 use self::arbiter::ConcurrentWriteArbiter;
 use self::credentials::CredentialRenewal;
+use self::encryption::TenantKeySource;
 use self::health::BucketHealth;
 use self::local_cache::ObjectDiskCache;
 use self::size_limit::SizeLedger;
@@ -132,6 +137,7 @@ struct Inner {
     disk: Option<Arc<Disk>>,
     sizes: Option<Arc<SizeLedger>>,
     health: Arc<BucketHealth>,
+    tenant_keys: Option<Arc<dyn TenantKeySource>>,
     /// `None` for a local folder.
     renewal: Option<Arc<dyn CredentialRenewal>>,
     /// Whether the store has refused to list from a key, as the directory buckets of S3 do.
@@ -173,6 +179,7 @@ impl Bucket {
                 disk: None,
                 sizes: None,
                 health: Arc::default(),
+                tenant_keys: None,
                 renewal: None,
                 lacks_listing_offsets: Arc::default(),
             }),
@@ -242,6 +249,7 @@ impl Bucket {
             disk: disk.clone(),
             sizes: sizes.clone(),
             health: Arc::clone(&self.inner.health),
+            tenant_keys: self.inner.tenant_keys.clone(),
             renewal: self.inner.renewal.clone(),
             lacks_listing_offsets: Arc::clone(&self.inner.lacks_listing_offsets),
         }
@@ -431,12 +439,18 @@ impl Bucket {
     /// Writes an object, replacing any existing one. Use it only for keys that no other process writes.
     #[boxed]
     pub async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StorageError> {
+        self.put_encrypted(key, bytes, self.choose_encryption(key).await?).await
+    }
+
+    async fn put_encrypted(&self, key: &str, bytes: Bytes, extensions: Extensions) -> Result<(), StorageError> {
         let path = self.path("put", key)?;
         let size = bytes.len();
         if size > 2 * UPLOAD_PART_BYTES {
-            self.request("put", key, size as u64, || self.put_in_parts(&path, bytes.clone())).await?;
+            self.request("put", key, size as u64, || self.put_in_parts(&path, bytes.clone(), extensions.clone()))
+                .await?;
         } else {
-            let put = || self.inner.store.put(&path, PutPayload::from_bytes(bytes.clone()));
+            let options = PutOptions { extensions, ..PutOptions::default() };
+            let put = || self.inner.store.put_opts(&path, PutPayload::from_bytes(bytes.clone()), options.clone());
             self.request("put", key, size as u64, put).await?;
         }
         self.count_bytes("written", size);
@@ -450,8 +464,9 @@ impl Bucket {
         Ok(self.request("get", key, 0, || self.inner.store.get(&path)).await?.meta.version)
     }
 
-    async fn put_in_parts(&self, path: &Path, bytes: Bytes) -> Result<(), object_store::Error> {
-        let upload = self.inner.store.put_multipart(path).await?;
+    async fn put_in_parts(&self, path: &Path, bytes: Bytes, extensions: Extensions) -> Result<(), object_store::Error> {
+        let options = PutMultipartOptions { extensions, ..PutMultipartOptions::default() };
+        let upload = self.inner.store.put_multipart_opts(path, options).await?;
         let mut upload = WriteMultipart::new_with_chunk_size(upload, UPLOAD_PART_BYTES);
         let mut rest = bytes;
         while !rest.is_empty() {
@@ -468,7 +483,9 @@ impl Bucket {
     pub async fn start_upload(&self, key: &str) -> Result<ObjectUpload, StorageError> {
         let path = self.path("upload", key)?;
         let store = self.inner.uploads.as_ref().unwrap_or(&self.inner.store);
-        let upload = self.request("upload", key, 0, || store.put_multipart(&path)).await?;
+        let extensions = self.choose_encryption(key).await?;
+        let options = PutMultipartOptions { extensions, ..PutMultipartOptions::default() };
+        let upload = self.request("upload", key, 0, || store.put_multipart_opts(&path, options.clone())).await?;
         Ok(ObjectUpload::new(self.clone(), key, upload))
     }
 
@@ -477,7 +494,8 @@ impl Bucket {
     pub async fn copy(&self, from: &str, to: &str) -> Result<(), StorageError> {
         let source = self.path("copy", from)?;
         let target = self.path("copy", to)?;
-        self.request("copy", from, 0, || self.inner.store.copy(&source, &target)).await?;
+        let options = CopyOptions::new().with_extensions(self.choose_encryption(to).await?);
+        self.request("copy", from, 0, || self.inner.store.copy_opts(&source, &target, options.clone())).await?;
         self.note_change(to);
         Ok(())
     }

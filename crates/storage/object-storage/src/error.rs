@@ -19,7 +19,7 @@ pub enum StorageError {
     },
     /// The disk is full or the quota is exhausted.
     #[error(
-        "no space left for {}: the disk is full or its quota is used up; free some space, and writing resumes automatically. {RETENTION_ADVICE}",
+        "no space left for {}: the disk is full or its quota is used up; the operator must free some space, and writing resumes automatically. {RETENTION_ADVICE}",
         name_object(key)
     )]
     OutOfSpace {
@@ -28,12 +28,12 @@ pub enum StorageError {
     },
     /// The disk is full, except for the space that `storage.filesystem.reserve-bytes` keeps free.
     #[error(
-        "cannot write: the disk is full except for the space that `storage.filesystem.reserve-bytes` keeps free; free some space, and writing resumes automatically. {RETENTION_ADVICE}"
+        "cannot write: the disk is full except for the space that `storage.filesystem.reserve-bytes` keeps free; the operator must free some space, and writing resumes automatically. {RETENTION_ADVICE}"
     )]
     OnlyReserveLeft,
     /// Something other than new profiles does not fit below `compactor.retention-size`.
     #[error(
-        "not enough room: this needs {}, but only {} of `compactor.retention-size` are free, and old profiles make room only for new profiles. Raise that size, or delete profiles or uploaded files",
+        "not enough room: this needs {}, but only {} of `compactor.retention-size` are free, and old profiles make room only for new profiles. Delete profiles or uploaded files, or ask the operator for a larger size",
         ByteSize(*needed_bytes).to_rounded_text(),
         ByteSize(*free_bytes).to_rounded_text()
     )]

@@ -28,6 +28,7 @@ pub mod faulty;
 pub mod suite;
 
 pub use bucket::arbiter::{ConcurrentWriteArbiter, ConcurrentWriteArbiterError, InterruptedWriteCleanupReport};
+pub use bucket::encryption::TenantKeySource;
 pub use bucket::local_cache::{ObjectDiskCache, ObjectDiskCacheConfig};
 pub use bucket::size_limit::{BytesByFolder, DISK_PAGE_BYTES, SizeLimit, SpaceReservation};
 pub use bucket::upload::ObjectUpload;

@@ -2,6 +2,7 @@
 
 mod azure;
 mod checksums;
+mod encrypting;
 mod endpoint;
 mod federation;
 mod gcs;

@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use crate::certificates::{CertificateFiles, TestCertificateAuthority};
-use crate::{free_port, script_library, tools};
+use crate::{MissingTestPrerequisite, free_port, report_skipped_test, script_library, tools};
 
 /// The access key of every test server.
 pub const TEST_S3_ACCESS_KEY: &str = "flamelake";
@@ -16,6 +16,8 @@ pub const TEST_S3_ACCESS_KEY: &str = "flamelake";
 pub const TEST_S3_SECRET_KEY: &str = "flamelake-secret";
 /// The bucket that exists when the server starts.
 pub const TEST_S3_BUCKET_NAME: &str = "profiles";
+/// The one key of MinIO's key management service.
+pub const TEST_KMS_KEY_ID: &str = "test-key";
 
 const STARTS_MAX: usize = 5;
 const READY_POLLS_MAX: usize = 600;
@@ -50,6 +52,19 @@ impl S3Server {
         authority: &TestCertificateAuthority,
     ) -> io::Result<Option<Self>> {
         Self::start_as(test_name, folder, Some(authority.issue_certificate("s3")))
+    }
+
+    /// Like [`start`](Self::start), but also reports a skip if the server does not have [`TEST_KMS_KEY_ID`].
+    ///
+    /// # Errors
+    /// If the server is installed but does not start.
+    pub fn start_with_kms(test_name: &str, folder: &Path) -> io::Result<Option<Self>> {
+        let server = Self::start(test_name, folder)?;
+        if server.as_ref().is_some_and(|server| !server.program.ends_with("minio")) {
+            report_skipped_test(test_name, MissingTestPrerequisite::Machine, "only MinIO has a key management service");
+            return Ok(None);
+        }
+        Ok(server)
     }
 
     fn start_as(test_name: &str, folder: &Path, tls: Option<CertificateFiles>) -> io::Result<Option<Self>> {
@@ -101,6 +116,18 @@ impl S3Server {
         format!("127.0.0.1:{}", self.port)
     }
 
+    /// Gives the bucket a policy that allows all requests without a signature.
+    pub fn allow_unsigned_requests(&self) -> io::Result<()> {
+        let bucket = format!("arn:aws:s3:::{TEST_S3_BUCKET_NAME}");
+        let rule =
+            format!(r#"{{"Effect":"Allow","Principal":"*","Action":"s3:*","Resource":["{bucket}","{bucket}/*"]}}"#);
+        let policy = format!(r#"{{"Version":"2012-10-17","Statement":[{rule}]}}"#);
+        if self.curl("?policy=").args(["--request", "PUT", "--data-binary", &policy]).output()?.status.success() {
+            return Ok(());
+        }
+        Err(io::Error::other("the S3 server has refused the policy of the bucket"))
+    }
+
     fn is_ready(&mut self) -> io::Result<bool> {
         for _ in 0..READY_POLLS_MAX {
             if self.lists_bucket()? {
@@ -116,15 +143,48 @@ impl S3Server {
 
     /// Whether a listing of the bucket succeeds. An open port is not enough, because MinIO refuses requests until it has loaded its data.
     fn lists_bucket(&self) -> io::Result<bool> {
+        Ok(self.curl("?list-type=2&max-keys=1").output()?.status.success())
+    }
+
+    /// Lists the first 1,000 keys that begin with `prefix`.
+    ///
+    /// # Errors
+    /// If curl cannot be run.
+    pub fn list_keys(&self, prefix: &str) -> io::Result<Vec<String>> {
+        let output = self.curl(&format!("?list-type=2&prefix={}", prefix.replace('/', "%2F"))).output()?;
+        let text = String::from_utf8_lossy(&output.stdout);
+        Ok(text.split("<Key>").filter_map(|rest| Some(rest.split_once("</Key>")?.0.to_owned())).collect())
+    }
+
+    /// Returns the ID of the object's KMS key, or else the name of its encryption. The result is empty if it is not encrypted.
+    ///
+    /// # Errors
+    /// If the object cannot be read.
+    pub fn read_encryption(&self, key: &str) -> io::Result<String> {
+        let output = self.curl(&format!("/{}", key.replace('@', "%40"))).arg("--head").output()?;
+        if !output.status.success() {
+            return Err(io::Error::other(format!("cannot read the headers of {key}")));
+        }
+        let headers = String::from_utf8_lossy(&output.stdout);
+        let find = |wanted: &str| {
+            let mut pairs = headers.lines().filter_map(|line| line.split_once(": "));
+            pairs.find(|(name, _)| name.eq_ignore_ascii_case(wanted)).map(|(_, value)| value)
+        };
+        let value =
+            find("x-amz-server-side-encryption-aws-kms-key-id").or_else(|| find("x-amz-server-side-encryption"));
+        Ok(value.unwrap_or_default().trim_start_matches("arn:aws:kms:").to_owned())
+    }
+
+    /// Prepares a signed request for a URL that continues the bucket's with `rest`.
+    fn curl(&self, rest: &str) -> Command {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
-        let status = Command::new("curl")
+        let mut command = Command::new("curl");
+        command
             .args(["--silent", "--fail", "--insecure", "--noproxy", "*", "--max-time", "30"])
             .args(["--aws-sigv4", "aws:amz:us-east-1:s3", "--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD"])
             .args(["--user", &format!("{TEST_S3_ACCESS_KEY}:{TEST_S3_SECRET_KEY}")])
-            .arg(format!("{scheme}://{}/{TEST_S3_BUCKET_NAME}?list-type=2&max-keys=1", self.endpoint()))
-            .stdout(Stdio::null())
-            .status()?;
-        Ok(status.success())
+            .arg(format!("{scheme}://{}/{TEST_S3_BUCKET_NAME}{rest}", self.endpoint()));
+        command
     }
 }
 

@@ -67,7 +67,8 @@ impl Bucket {
         bytes: Bytes,
     ) -> Result<PutOutcome, StorageError> {
         let own = format!("{FOLDER}{:032x}", rand::random::<u128>());
-        self.put(&own, bytes).await?;
+        // The staged object has the same content, so it needs the same protection.
+        self.put_encrypted(&own, bytes, self.choose_encryption(key).await?).await?;
         for _ in 0..ATTEMPTS_MAX {
             let holder = arbiter.bind(key, &own).await.map_err(|source| undecided(key, source))?;
             if holder != own && self.wait_for_object(key).await? {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flamelake_runtime::boxed;
 use object_store::path::Path;
-use object_store::{Error, PutMode, PutPayload};
+use object_store::{Error, PutMode, PutOptions, PutPayload};
 
 use super::{Bucket, PutOutcome};
 use crate::error::StorageError;
@@ -19,11 +19,13 @@ impl Bucket {
             return self.create_by_arbiter(&*arbiter, key, bytes).await;
         }
         let path = self.path("put_if_absent", key)?;
+        let extensions = self.choose_encryption(key).await?;
+        let options = PutOptions { mode: PutMode::Create, extensions, ..PutOptions::default() };
         let retry = &self.inner.retry;
         let mut conflicts = 0;
         let mut waited = Duration::ZERO;
         while waited < retry.attempt_timeout {
-            let attempt = || self.try_create(&path, bytes.clone());
+            let attempt = || self.try_create(&path, bytes.clone(), options.clone());
             let outcome = self.request("put_if_absent", key, bytes.len() as u64, attempt).await?;
             self.count_bytes("written", bytes.len());
             self.note_change(key);
@@ -47,8 +49,8 @@ impl Bucket {
 
     /// Sends one conditional create. Returns `None` for status 409, which is ambiguous: on Azure the object exists, but
     /// on S3 concurrent creates conflicted and may all have failed.
-    async fn try_create(&self, path: &Path, bytes: Bytes) -> Result<Option<PutOutcome>, Error> {
-        match self.inner.store.put_opts(path, PutPayload::from_bytes(bytes), PutMode::Create.into()).await {
+    async fn try_create(&self, path: &Path, bytes: Bytes, options: PutOptions) -> Result<Option<PutOutcome>, Error> {
+        match self.inner.store.put_opts(path, PutPayload::from_bytes(bytes), options).await {
             Ok(_) => Ok(Some(PutOutcome::Created)),
             Err(error) if RootCause::from_error(&error).status() == Some(409) => Ok(None),
             Err(Error::AlreadyExists { .. } | Error::Precondition { .. }) => Ok(Some(PutOutcome::AlreadyExists)),

@@ -9,12 +9,12 @@ use object_store::{Certificate, ClientOptions, RetryConfig};
 use url::Url;
 
 use super::checksums::{ChecksumStore, ClientVariant};
+use super::encrypting::EncryptingStore;
 use super::{Remote, client_options, endpoint, environment, unusable};
 use crate::address_style::{AddressStyle, AutoStyleStore, DetectedStyle};
+use crate::bucket::encryption::Encryption;
 use crate::{S3Config, StorageError};
 
-/// The `object_store` configuration key that requests server-side encryption.
-const SERVER_SIDE_ENCRYPTION: &str = "aws_server_side_encryption";
 /// The environment variable that tells AWS SDKs whether to send checksums.
 const CHECKSUM_CALCULATION: &str = "AWS_REQUEST_CHECKSUM_CALCULATION";
 
@@ -68,9 +68,11 @@ impl Clients {
             Some(ClientVariant::WithoutRetries) => retry.max_retries = 0,
             None => {}
         }
+        let encryption = parse_encryption(&self.config)?;
         let client = |style| {
             let builder = builder(&self.config, style, self.timeout, &environment)?;
-            builder.with_retry(retry.clone()).build().map_err(|error| unusable(format_error_chain(&error)))
+            EncryptingStore::new(builder.with_retry(retry.clone()), encryption.as_ref())
+                .map_err(|error| unusable(format_error_chain(&error)))
         };
         if let Some(style) = known_style(&self.config, endpoint_of(&self.config, &environment)?.as_ref()) {
             return Ok(Arc::new(client(style)?));
@@ -155,7 +157,7 @@ fn builder(
         Some(url) => builder = builder.with_endpoint(endpoint_for(style, url, &config.bucket_name)?),
         None => check_aws_region(&builder)?,
     }
-    with_encryption(builder, config)
+    Ok(builder)
 }
 
 /// Applies the `AWS_…` environment variables that the configuration does not override, except for the endpoint. The
@@ -208,26 +210,17 @@ fn endpoint_for(style: AddressStyle, mut url: Url, bucket: &str) -> Result<Strin
     Ok(endpoint::without_trailing_slash(&url).to_owned())
 }
 
-/// Configures the server-side encryption headers, which are sent with every put.
-fn with_encryption(builder: AmazonS3Builder, config: &S3Config) -> Result<AmazonS3Builder, StorageError> {
-    let S3Config { sse_type, sse_kms_key_id: key, .. } = config;
-    let algorithm = match (sse_type.as_str(), key.as_str()) {
-        ("", "") => return Ok(builder),
-        ("sse-s3", "") => "AES256",
-        ("sse-kms", "") => "aws:kms",
-        ("sse-kms", key) => return Ok(builder.with_sse_kms_encryption(key)),
+/// Returns the server-side encryption that is requested for all objects without a key of their tenant.
+fn parse_encryption(config: &S3Config) -> Result<Option<Encryption>, StorageError> {
+    match (config.sse_type.as_str(), config.sse_kms_key_id.as_str()) {
+        ("", "") => Ok(None),
+        ("sse-s3", "") => Ok(Some(Encryption::S3)),
+        ("sse-kms", key_id) => Ok(Some(Encryption::Kms { key_id: key_id.to_owned() })),
         ("" | "sse-s3", _) => {
-            let text = "storage.s3.sse.type must be SSE-KMS if storage.s3.sse.kms-key-id is set";
-            return Err(unusable(text.to_owned()));
+            Err(unusable("storage.s3.sse.type must be SSE-KMS if storage.s3.sse.kms-key-id is set".to_owned()))
         }
-        (other, _) => {
-            return Err(unusable(format!("storage.s3.sse.type is {other:?}; use SSE-S3, SSE-KMS or nothing")));
-        }
-    };
-    let key: AmazonS3ConfigKey = SERVER_SIDE_ENCRYPTION
-        .parse()
-        .map_err(|_| unusable("the S3 client does not support the option for server-side encryption".to_owned()))?;
-    Ok(builder.with_config(key, algorithm))
+        (other, _) => Err(unusable(format!("storage.s3.sse.type is {other:?}; use SSE-S3, SSE-KMS or nothing"))),
+    }
 }
 
 /// Trusts the CA certificates in `file`, in addition to the system's.
@@ -334,7 +327,7 @@ mod tests {
                 sse_kms_key_id: key.to_owned(),
                 ..S3Config::default()
             };
-            builder(&config, AddressStyle::Host, Duration::from_secs(1), &[])
+            open(&config, Duration::from_secs(1), &RetryConfig::default(), &DetectedStyle::default())
                 .map(drop)
                 .map_err(|error| error.to_string())
         };

@@ -27,7 +27,7 @@ const NAME: &str = "log/a/1";
 
 /// An in-memory arbiter.
 #[derive(Debug, Default)]
-struct MemoryArbiter(Mutex<BTreeMap<String, String>>);
+pub(crate) struct MemoryArbiter(Mutex<BTreeMap<String, String>>);
 
 #[async_trait]
 impl ConcurrentWriteArbiter for MemoryArbiter {

@@ -5,3 +5,4 @@ mod backends;
 mod responses;
 mod s3;
 mod stores;
+mod tenant_keys;

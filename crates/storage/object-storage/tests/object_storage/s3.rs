@@ -6,7 +6,7 @@ use flamelake_object_storage::{Bucket, BucketDependencies, PutOutcome, S3Config,
 use flamelake_testkit::s3_server::{S3Server, TEST_S3_ACCESS_KEY, TEST_S3_BUCKET_NAME, TEST_S3_SECRET_KEY};
 use futures::future::join_all;
 
-fn bucket(server: &S3Server, prefix: &str) -> Bucket {
+pub(crate) fn bucket(server: &S3Server, prefix: &str) -> Bucket {
     let s3 = S3Config {
         endpoint: server.endpoint(),
         bucket_name: TEST_S3_BUCKET_NAME.to_owned(),
