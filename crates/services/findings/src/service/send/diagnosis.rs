@@ -15,6 +15,7 @@ use super::row::Row;
 use crate::client::SharedClient;
 use crate::error::FindingsConfigError;
 use crate::service::FindingsService;
+use crate::service::keep::change::Change;
 use crate::service::keep::document::FindingsDocument;
 
 /// A test alert ends by itself after this time, which is longer than the usual `group_wait` of a route.
@@ -23,7 +24,7 @@ const TEST_ALERT_MS: i64 = 5 * MINUTE_MS;
 impl FindingsService {
     /// Lists what is wrong with the receivers that `limits` set. It reads their files, and sends no request.
     pub fn list_receiver_mistakes(limits: &Limits) -> Vec<String> {
-        let Receivers { valid, mut mistakes } = Receivers::list(limits, Vec::new(), &TenantId::anonymous());
+        let Receivers { valid, mut mistakes, .. } = Receivers::list(limits, Vec::new(), &TenantId::anonymous());
         let http = SharedClient::default();
         for Receiver { name, address, .. } in
             valid.into_iter().filter(|it| it.address.credentials != Credentials::default())
@@ -41,7 +42,7 @@ impl FindingsService {
         tenant: &TenantId,
         document: &FindingsDocument,
     ) -> Vec<QueryResultCaveat> {
-        let Receivers { valid, mistakes } = self.list_receivers(tenant).await;
+        let Receivers { valid, mistakes, .. } = self.list_receivers(tenant).await;
         let failing = valid.iter().filter_map(|receiver| document.failures.get_key_value(&receiver.title));
         let failing = failing.map(|(title, reason)| format!("Findings do not reach the receiver {title:?}: {reason}"));
         let invalid = mistakes.iter().map(|mistake| format!("Findings cannot be sent, because {mistake}"));
@@ -50,22 +51,42 @@ impl FindingsService {
 
     /// Posts a test message to each of the tenant's receivers, past their queues.
     pub(crate) async fn test_receivers(&self, tenant: &TenantId) -> Result<ReceiverTest, StatusError> {
-        let Receivers { valid, mistakes } = self.list_receivers(tenant).await;
+        let Receivers { valid, mistakes, .. } = self.list_receivers(tenant).await;
         if valid.is_empty() && mistakes.is_empty() {
-            let why = "this tenant has no receiver: set findings.webhook-url, or the limit findings_receivers";
+            let why = "this tenant has no receiver: add one with `flamelake receivers set`, or ask the operator to set findings_receivers";
             return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
         }
-        let now_ms = self.now_ms();
-        let tests: Vec<_> = valid.iter().map(|receiver| self.test_receiver(tenant, receiver, now_ms)).collect();
-        let mut receivers = join_all(tests).await;
-        let forget_failures = |document: &mut FindingsDocument| {
-            document.failures.retain(|title, _| receivers.iter().any(|it| it.receiver == *title && !it.is_accepted));
-            Ok(())
-        };
-        self.store.change(tenant, forget_failures).await?;
+        let mut receivers = self.run_tests(tenant, &valid, &[]).await?;
         let to_answer = |answer| ReceiverAnswer { receiver: "settings".to_owned(), is_accepted: false, answer };
         receivers.extend(mistakes.into_iter().map(to_answer));
         Ok(ReceiverTest { receivers })
+    }
+
+    /// Posts a test message to one receiver, or to each of its replicas.
+    pub(crate) async fn test_named_receiver(&self, tenant: &TenantId, name: &str) -> Result<ReceiverTest, StatusError> {
+        let Receivers { valid, read_error, .. } = self.list_receivers(tenant).await;
+        let (named, others): (Vec<_>, Vec<_>) = valid.into_iter().partition(|receiver| receiver.name == name);
+        if named.is_empty() {
+            let why = format!("the tenant has no receiver {name:?} that is in use: see `flamelake receivers`");
+            return Err(read_error.unwrap_or_else(|| StatusError::new(ErrorCode::NotFound, why)));
+        }
+        Ok(ReceiverTest { receivers: self.run_tests(tenant, &named, &others).await? })
+    }
+
+    /// Tests the `chosen` receivers, and forgets the earlier failures of those that accept the message.
+    async fn run_tests(
+        &self,
+        tenant: &TenantId,
+        chosen: &[Receiver],
+        others: &[Receiver],
+    ) -> Result<Vec<ReceiverAnswer>, StatusError> {
+        let now_ms = self.now_ms();
+        let tests: Vec<_> = chosen.iter().map(|receiver| self.test_receiver(tenant, receiver, now_ms)).collect();
+        let answers = join_all(tests).await;
+        let failed = answers.iter().filter(|it| !it.is_accepted).map(|it| it.receiver.clone());
+        let untested = others.iter().map(|it| it.title.clone());
+        self.submit(tenant, Change::StillFailing(failed.chain(untested).collect())).await?;
+        Ok(answers)
     }
 
     async fn test_receiver(&self, tenant: &TenantId, receiver: &Receiver, now_ms: i64) -> ReceiverAnswer {
@@ -93,7 +114,7 @@ impl FindingsService {
         };
         let mut findings = FindingKind::ALL.into_iter().map(to_finding);
         let finding = findings.find(|it| receiver.filter.includes(it, &limits)).unwrap_or_default();
-        let row = Row { line, details: None, link: self.outbox.link.clone() };
+        let row = Row { line, details: Vec::new(), link: self.outbox.link.clone() };
         let alert = Alert { row, starts_ms: now_ms, ends_ms: Some(now_ms + TEST_ALERT_MS) };
         json!([alert.to_json(&list_labels(tenant, &finding, &choose_own_labels(&finding)), now_ms)])
     }

@@ -28,6 +28,11 @@ impl ReceiverFilter {
         Ok(Self { has_default: names.is_empty(), has_harm: !harm.is_empty(), kinds })
     }
 
+    /// Lists the values that `kinds` may have.
+    pub(super) fn list_names() -> impl Iterator<Item = &'static str> {
+        FindingKind::ALL.map(FindingKind::name).into_iter().chain([HARM])
+    }
+
     pub(super) fn add(&mut self, other: Self) {
         self.has_default |= other.has_default;
         self.has_harm |= other.has_harm;

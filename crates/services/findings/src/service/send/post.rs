@@ -77,6 +77,10 @@ impl FindingsService {
         if address.format == Format::Alertmanager && !ends_with(&address.url, ALERTS_PATH) {
             answer += &format!(" (the URL of an Alertmanager ends with {ALERTS_PATH})");
         }
+        if status.is_redirection() {
+            // The body usually names the new address, which is as secret as the old one.
+            answer = format!("{status} (redirects are not followed: give the receiver its final URL)");
+        }
         Err(Failure {
             reason: answer,
             blames_body: matches!(status, StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE),

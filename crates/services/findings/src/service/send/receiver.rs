@@ -1,14 +1,15 @@
-//! Lists the receivers of a tenant: its webhook, and the entries of `findings.receivers`. Only the operator sets them.
+//! Lists the receivers of a tenant. The operator configures its webhook and `findings.receivers`, and the tenant can add its own.
 
 use std::fmt;
 use std::path::Path;
 
 use flamelake_config::{Limits, ReceiverConfig, read_text};
-use flamelake_model::TenantId;
+use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::large_answers::run_blocking;
 use reqwest::Url;
 
 use super::filter::ReceiverFilter;
+use super::own_store::StoredReceiver;
 use crate::config::parse_url;
 use crate::error::FindingsConfigError;
 use crate::service::FindingsService;
@@ -57,6 +58,17 @@ pub(super) struct Credentials {
 pub(super) struct Receivers {
     pub(super) valid: Vec<Receiver>,
     pub(super) mistakes: Vec<String>,
+    /// Why the tenant's own receivers could not be read. They are then missing from `valid`, but have not been removed.
+    pub(super) read_error: Option<StatusError>,
+}
+
+impl Format {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Slack => "slack",
+            Self::Alertmanager => "alertmanager",
+        }
+    }
 }
 
 /// Leaves out the URL, which is a secret.
@@ -68,6 +80,42 @@ impl fmt::Debug for Address {
 
 impl FindingsService {
     pub(super) async fn list_receivers(&self, tenant: &TenantId) -> Receivers {
+        let mut all = self.list_configured_receivers(tenant).await;
+        let limits = self.deps.limits.for_tenant(tenant);
+        // Most installations allow no hosts, and need no request to the bucket.
+        if limits.findings_receiver_hosts.is_empty() {
+            return all;
+        }
+        match self.read_own_receivers(tenant).await {
+            Ok(own) => {
+                for (name, stored) in own.receivers {
+                    let admitted = all.admit_own(&name, &stored, &limits, tenant).map(|receiver| vec![receiver]);
+                    all.add(admitted.map_err(|problem| format!("the receiver {name:?} is not used: {problem}")));
+                }
+            }
+            Err(error) => {
+                all.mistakes.push(format!("the tenant's own receivers cannot be read: {}", error.message));
+                all.read_error = Some(error);
+            }
+        }
+        all
+    }
+
+    /// Returns the tenant's receiver at `address`, or `None` if it no longer has one.
+    pub(super) async fn find_receiver(
+        &self,
+        tenant: &TenantId,
+        address: &Address,
+    ) -> Result<Option<Receiver>, StatusError> {
+        let Receivers { valid, read_error, .. } = self.list_receivers(tenant).await;
+        match (valid.into_iter().find(|receiver| receiver.address == *address), read_error) {
+            (None, Some(error)) => Err(error),
+            (found, _) => Ok(found),
+        }
+    }
+
+    /// Lists only the receivers that the operator has set.
+    pub(super) async fn list_configured_receivers(&self, tenant: &TenantId) -> Receivers {
         let limits = self.deps.limits.for_tenant(tenant);
         let reads_files = limits.findings_receivers.iter().any(|config| !config.url_file.is_empty());
         let webhook = self.outbox.list_webhook();
@@ -76,7 +124,9 @@ impl FindingsService {
         if !reads_files {
             return list();
         }
-        run_blocking(list).await.unwrap_or_else(|error| Receivers { valid: Vec::new(), mistakes: vec![error.message] })
+        run_blocking(list)
+            .await
+            .unwrap_or_else(|error| Receivers { mistakes: vec![error.message], ..Receivers::default() })
     }
 }
 
@@ -99,7 +149,35 @@ impl Receivers {
         all
     }
 
-    fn add(&mut self, parsed: Result<Vec<Receiver>, FindingsConfigError>) {
+    /// Checks a receiver that the tenant has set. This runs again before each message, so a host that the operator takes off the list gets
+    /// no further one. The client follows no redirects, so the checked URL is the only one that is requested.
+    pub(super) fn admit_own(
+        &self,
+        name: &str,
+        stored: &StoredReceiver,
+        limits: &Limits,
+        tenant: &TenantId,
+    ) -> Result<Receiver, String> {
+        if self.valid.iter().any(|known| known.name == name || known.title == name) {
+            return Err("the operator has set a receiver of that name, so choose another name".to_owned());
+        }
+        let receivers = Receiver::from_config(&stored.to_config(name), tenant)?;
+        let Ok([receiver]) = <[Receiver; 1]>::try_from(receivers) else {
+            return Err("it has several URLs, so set one receiver for each".to_owned());
+        };
+        let hosts = &limits.findings_receiver_hosts;
+        let url = &receiver.address.url;
+        match url.host_str().zip(url.port_or_known_default()) {
+            Some((host, port)) if hosts.allows(host, port) => Ok(receiver),
+            _ if hosts.is_empty() => Err("no host is allowed, so ask the operator to allow yours".to_owned()),
+            _ => Err(format!(
+                "its host is not allowed, so ask the operator to allow it, or use one of {}",
+                hosts.list().join(", ")
+            )),
+        }
+    }
+
+    fn add(&mut self, parsed: Result<Vec<Receiver>, impl ToString>) {
         let parsed = parsed.inspect_err(|error| self.mistakes.push(error.to_string()));
         for new in parsed.unwrap_or_default() {
             // An address that is listed twice gets each finding once.
