@@ -35,12 +35,13 @@ export function Cardinality({ children }: { children: ReactNode }) {
         {report && <ActiveCounts report={report} />}
         {report && isFull(report.services) && (
           <Notice tone="error" line title="New services are refused">
-            Keep ids out of <code>service_name</code>, or raise <code>max_services_per_tenant</code>.
+            Keep ids out of <code>service_name</code>, or ask the operator for a higher{' '}
+            <code>max_services_per_tenant</code>.
           </Notice>
         )}
         {report && isFull(report.series) && (
           <Notice tone="error" line title="New series are refused">
-            Give labels fewer values, or raise <code>max_global_series_per_tenant</code>.
+            Give labels fewer values, or ask the operator for a higher <code>max_global_series_per_tenant</code>.
           </Notice>
         )}
         {report?.labels.length === 0 && (

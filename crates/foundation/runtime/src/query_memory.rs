@@ -35,7 +35,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(20);
 /// The error for a query that does not fit into the budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the query needs more memory than is free on the server, where all running queries share at most {} MiB. Select fewer services or labels, shorten the range, or give the server more memory (`memory.limit`)",
+    "the query needs more memory than is free on the server, where all running queries share at most {} MiB. Select fewer services or labels, shorten the range, or ask the operator for more memory (`memory.limit`)",
     bytes_max >> 20
 )]
 pub struct QueryTooLarge {

@@ -140,7 +140,7 @@ pub enum ProfileDeletionError {
     Catalog(#[from] CatalogError),
     /// The tenant has too many unfinished deletes.
     #[error(
-        "the tenant already has {max} unfinished delete requests, which is the limit: wait until one is done, or raise compactor.deletes-pending-max"
+        "the tenant already has {max} unfinished delete requests, which is the limit: wait until one is done, or ask the operator for a higher compactor.deletes-pending-max"
     )]
     TooMany {
         /// The value of `compactor.deletes-pending-max`.

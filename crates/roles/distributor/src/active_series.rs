@@ -274,10 +274,16 @@ impl ExceededLimit {
     fn into_error(self, largest: Option<DistinctLabelValueCount>) -> PushError {
         let Self { reason, active, new, max } = self;
         let (what, key, advice) = match reason {
-            DiscardReason::ServiceLimit => {
-                ("services", "max_services_per_tenant", "raise that limit, or keep ids out of service_name")
-            }
-            _ => ("series", "max_global_series_per_tenant", "raise that limit, or give labels fewer values"),
+            DiscardReason::ServiceLimit => (
+                "services",
+                "max_services_per_tenant",
+                "keep ids out of service_name, or ask the operator for a higher limit",
+            ),
+            _ => (
+                "series",
+                "max_global_series_per_tenant",
+                "give labels fewer values, or ask the operator for a higher limit",
+            ),
         };
         let cause = largest.map_or_else(String::new, |DistinctLabelValueCount { name, values, is_estimate }| {
             let about = if is_estimate { "about " } else { "" };

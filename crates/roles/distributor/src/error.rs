@@ -57,9 +57,14 @@ pub enum DiscardReason {
     InflightBytes,
     /// The blocks of the tenant are larger than allowed.
     StoredBytesLimit,
+    /// The tenant has used up its `monthly_quota_bytes`.
+    MonthlyQuota,
+    /// The tenant has nearly used up its quota. The push succeeds, and only a note is recorded for `/api/v1/discarded`.
+    QuotaNearlyUsed,
     /// The label that `tenant_from_label` names does not give a valid tenant name.
     InvalidTenant,
-    /// The token does not allow the tenant that the label chooses, or that tenant is suspended or removed.
+    /// The token does not allow the tenant that the label chooses, or that tenant is suspended or removed. `/api/v1/discarded` also uses this
+    /// reason for a tenant's own token that is no longer valid.
     TenantRefused,
     /// The label would create a tenant beyond `max_tenants_from_label`.
     TenantLimit,
@@ -93,6 +98,8 @@ impl DiscardReason {
             Self::ServiceLimit => "service_limit",
             Self::ThreadLabels => "thread_labels",
             Self::StoredBytesLimit => "stored_bytes_limit",
+            Self::MonthlyQuota => "monthly_quota",
+            Self::QuotaNearlyUsed => "quota_nearly_used",
             Self::InflightBytes => "inflight_bytes",
             Self::InvalidTenant => "invalid_tenant",
             Self::TenantRefused => "tenant_refused",
@@ -101,43 +108,65 @@ impl DiscardReason {
         }
     }
 
-    /// Returns advice on how the sender or an operator can avoid this kind of discard.
+    /// Returns advice on how to avoid this kind of discard. It speaks to the sender, who may be a customer and cannot change limits.
     pub(crate) fn remedy(self) -> &'static str {
         match self {
             Self::MissingLabels => "Give each profile the labels service_name and __name__.",
-            Self::MaxLabelNamesPerSeries => "Send fewer labels, or raise max_label_names_per_series.",
+            Self::MaxLabelNamesPerSeries => {
+                "Send fewer labels, or ask the operator for a higher max_label_names_per_series."
+            }
             Self::InvalidLabels | Self::DuplicateLabelNames => "Correct the labels.",
-            Self::LabelNameTooLong => "Send shorter label names, or raise max_label_name_length.",
-            Self::LabelValueTooLong => "Send shorter label values, or raise max_label_value_length.",
+            Self::LabelNameTooLong => {
+                "Send shorter label names, or ask the operator for a higher max_label_name_length."
+            }
+            Self::LabelValueTooLong => {
+                "Send shorter label values, or ask the operator for a higher max_label_value_length."
+            }
             Self::MalformedProfile => "Send a complete profile in one of the formats of docs/ingest.md.",
             Self::NotInIngestionWindow => {
-                "Check the sender's clock, push an old file with --now, or raise reject_older_than or reject_newer_than."
+                "Check the sender's clock, push an old file with --now, or ask the operator for a higher reject_older_than or reject_newer_than."
             }
-            Self::ProfileSizeLimit => "Send shorter profiles, or raise max_profile_size_bytes.",
-            Self::BodySizeLimitExceeded => "Send fewer profiles per request, or raise ingestion_body_limit_mb.",
-            Self::SamplesLimit => "Send shorter profiles, or raise max_profile_stacktrace_samples.",
-            Self::SampleLabelsLimit => "Send fewer labels per sample, or raise max_profile_stacktrace_sample_labels.",
-            Self::RateLimited => "Send less, or raise ingestion_rate_mb and ingestion_burst_size_mb.",
-            Self::DroppedByRelabelRules => "To keep these profiles, change the tenant's relabelling rules.",
-            Self::DroppedBySamplingRules => "To keep these profiles, change distributor_sampling.",
+            Self::ProfileSizeLimit => "Send shorter profiles, or ask the operator for a higher max_profile_size_bytes.",
+            Self::BodySizeLimitExceeded => {
+                "Send fewer profiles per request, or ask the operator for a higher ingestion_body_limit_mb."
+            }
+            Self::SamplesLimit => {
+                "Send shorter profiles, or ask the operator for a higher max_profile_stacktrace_samples."
+            }
+            Self::SampleLabelsLimit => {
+                "Send fewer labels per sample, or ask the operator for a higher max_profile_stacktrace_sample_labels."
+            }
+            Self::RateLimited => {
+                "Send less, or ask the operator for a higher ingestion_rate_mb and ingestion_burst_size_mb."
+            }
+            Self::DroppedByRelabelRules => {
+                "To keep these profiles, ask the operator to change the tenant's relabelling rules."
+            }
+            Self::DroppedBySamplingRules => "To keep these profiles, ask the operator to change distributor_sampling.",
             Self::PartlyLeftOut => "Check that the file is complete and has samples.",
             Self::NegativeValues => "Send profiles, not comparisons of profiles.",
             Self::SourceMapUnused => "Upload the maps of the build that runs, and use a profiler that records columns.",
             Self::SeriesLimit | Self::ThreadLabels => {
-                "Give labels fewer values, or raise max_global_series_per_tenant."
+                "Give labels fewer values, or ask the operator for a higher max_global_series_per_tenant."
             }
-            Self::StoredBytesLimit => "Raise max_stored_bytes, shorten the retention, or delete profiles.",
-            Self::ServiceLimit => "Keep ids out of service_name, or raise max_services_per_tenant.",
+            Self::StoredBytesLimit => {
+                "Delete profiles, or ask the operator for a higher max_stored_bytes or a shorter retention."
+            }
+            Self::ServiceLimit => {
+                "Keep ids out of service_name, or ask the operator for a higher max_services_per_tenant."
+            }
+            Self::MonthlyQuota => "Wait for the next month, or ask the operator for a larger quota.",
+            Self::QuotaNearlyUsed => "Send fewer profiles, or ask the operator for a larger quota.",
             Self::InvalidTenant => "Give the label of tenant_from_label one value that is valid in a tenant's name.",
-            Self::TenantRefused => "Allow the tenant in the sender's token, or resume or create the tenant.",
-            Self::TenantLimit => {
-                "Raise max_tenants_from_label, create the tenant, or shorten the retention of unused tenants."
+            Self::TenantRefused => {
+                "Give the sender a valid token that allows the tenant, or ask the operator to resume or create the tenant."
             }
+            Self::TenantLimit => "Ask the operator to create the tenant, or for a higher max_tenants_from_label.",
             Self::ServerFailure => {
                 "The fault is the server's, not the sender's. Agents that retry send these profiles again."
             }
             Self::InflightBytes => {
-                "Repeat the push. If this happens often, add distributors or raise distributor.inflight-bytes-max."
+                "Repeat the push. If this happens often, tell the operator that distributor.inflight-bytes-max is reached."
             }
         }
     }
@@ -148,6 +177,7 @@ impl DiscardReason {
             | Self::SeriesLimit
             | Self::ServiceLimit
             | Self::StoredBytesLimit
+            | Self::MonthlyQuota
             | Self::InflightBytes => ErrorCode::ResourceExhausted,
             Self::TenantRefused => ErrorCode::PermissionDenied,
             Self::TenantLimit => ErrorCode::FailedPrecondition,

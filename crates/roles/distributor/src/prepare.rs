@@ -15,6 +15,7 @@ use flamelake_api::roles::{ProfileToAppend, SourceMapLookupResult};
 use flamelake_config::format_duration;
 use flamelake_debug_files::source_map::JavaScriptStackFrame;
 use flamelake_formats::ProfileContent;
+use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::sender::SenderKind;
 use flamelake_model::{ProfileId, label_name};
 use flamelake_pprof::frame::ProfileFrame;
@@ -23,6 +24,7 @@ use flamelake_pprof::{
 };
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::active_series::{ActiveSeries, Admission, ProfileSeries, THREAD_ROOM_PERCENT};
 use crate::declarations::{ALL_TYPES, declared_states, find_lineage};
@@ -149,6 +151,8 @@ struct AdmittedProfile {
     time_ns: i64,
     decision: SamplingDecision,
     language: Language,
+    /// The value of the label `__run__`.
+    run: Option<String>,
 }
 
 /// The state of one profile while it passes through the steps.
@@ -174,36 +178,34 @@ impl<'a> Pipeline<'a> {
         let decision = self.sample(hash)?;
         let language = self.validate()?;
         self.check_retention(time_ns)?;
-        Ok(AdmittedProfile { time_ns, decision, language })
+        Ok(AdmittedProfile { time_ns, decision, language, run: self.identify_run(language) })
     }
 
     /// Runs the remaining processing steps on a profile that has passed the admission checks: repairs it, normalises it, and encodes it for
     /// the ingesters.
     fn convert(&mut self, admitted: &AdmittedProfile) -> Result<PreparedProfile, NotStored> {
-        let AdmittedProfile { time_ns, decision, language } = admitted;
+        let AdmittedProfile { decision, language, .. } = admitted;
         self.decoder.repair_profiler_quirks(*language, &self.job.labels);
         self.drop_types()?;
         let samples = self.normalise(decision)?;
         // An empty profile only records that a process was idle. If a rule or a limit refuses it, no data is lost, so the client gets no
         // error.
-        self.store(samples, decision, *time_ns).map_err(|why| if samples == 0 { NotStored::Empty } else { why })
+        self.store(samples, admitted).map_err(|why| if samples == 0 { NotStored::Empty } else { why })
     }
 
     /// Splits a normalised profile into series, checks their labels and the series limits, and encodes the result. It does not send
     /// anything to an ingester.
-    fn store(
-        &mut self,
-        samples: usize,
-        decision: &SamplingDecision,
-        time_ns: i64,
-    ) -> Result<PreparedProfile, NotStored> {
+    fn store(&mut self, samples: usize, admitted: &AdmittedProfile) -> Result<PreparedProfile, NotStored> {
         let mut split = self.split()?;
         let sender = find_sender(&split);
         self.relabel(&mut split)?;
         self.tidy_sample_labels(&mut split);
-        self.check_labels(&mut split, decision, sender)?;
+        self.check_labels(&mut split, &admitted.decision, sender)?;
         self.limit_series(&mut split, samples)?;
-        let id = self.identify(time_ns);
+        if sender == SenderKind::Process {
+            self.add_process_facts(&mut split, admitted.run.as_deref());
+        }
+        let id = self.identify(admitted.time_ns);
         self.encode(&split, id, samples)
     }
 
@@ -252,8 +254,9 @@ impl<'a> Pipeline<'a> {
         }
         let limit = format_binary_size(rate.bytes_per_second);
         let size = format_binary_size(bytes as f64);
-        let message =
-            format!("push rate limit ({limit}) exceeded while adding {size}: send less, or raise ingestion_rate_mb");
+        let message = format!(
+            "push rate limit ({limit}) exceeded while adding {size}: send less, or ask the operator for a higher ingestion_rate_mb"
+        );
         Err(PushError::Rejected { reason: DiscardReason::RateLimited, message }.into())
     }
 
@@ -292,12 +295,23 @@ impl<'a> Pipeline<'a> {
             return Ok(());
         }
         let message = format!(
-            "the profile is {} old, but profiles are kept for {} (retention_period), so no query would show it: raise the \
-             retention first, or send newer profiles",
+            "the profile is {} old, but profiles are kept for {} (retention_period), so no query would show it: send newer \
+             profiles, or ask the operator for a longer retention",
             format_duration(Duration::from_secs(age.as_secs())),
             format_duration(retention)
         );
         Err(PushError::Rejected { reason: DiscardReason::NotInIngestionWindow, message }.into())
+    }
+
+    /// Tells the process from its predecessors by what its format has stated, or else by its address space. Only Go is known to list
+    /// that whole in each profile.
+    fn identify_run(&self, language: Language) -> Option<String> {
+        let hash = match labels::get(&self.job.labels, label_name::RUN_LABEL) {
+            "" if language == Language::Go => xxh3_64(&self.decoder.find_vdso_address()?.to_le_bytes()),
+            "" => return None,
+            stated => xxh3_64(stated.as_bytes()),
+        };
+        Some(format!("{:08x}", hash as u32))
     }
 
     /// Removes the sample types that relabelling rules drop.
@@ -371,7 +385,10 @@ impl<'a> Pipeline<'a> {
             let sender = sender.max(SenderKind::from_label_values(|name| labels::get(&group.labels, name)));
             // Remove the hidden labels while the labels are checked, so that they do not count against the label limits.
             group.labels.retain(|(name, value)| match &**name {
-                label_name::MACHINE_PROFILER_LABEL | label_name::GAUGE_SAMPLE_TYPES_LABEL => false,
+                label_name::MACHINE_PROFILER_LABEL
+                | label_name::GAUGE_SAMPLE_TYPES_LABEL
+                | label_name::RUN_LABEL
+                | label_name::FULL_HEAP_LABEL => false,
                 label_name::CONVERT_TO_DELTAS_LABEL => value == "false",
                 _ => true,
             });
@@ -395,7 +412,7 @@ impl<'a> Pipeline<'a> {
         }
         if shed > 0 {
             let message = format!(
-                "{shed} informational labels, such as os.* or telemetry.*, were left out of the profile, because a series may have at most {} labels. To keep them, raise max_label_names_per_series",
+                "{shed} informational labels, such as os.* or telemetry.*, were left out of the profile, because a series may have at most {} labels. To keep them, ask the operator for a higher max_label_names_per_series",
                 limits.names_max
             );
             self.tally.dropped_parts.push(DroppedData::new(DiscardReason::MaxLabelNamesPerSeries, 0, message));
@@ -440,12 +457,29 @@ impl<'a> Pipeline<'a> {
             }
             let message = format!(
                 "all samples are stored, but detail labels, such as thread.id, were left out. With them, the tenant would use more than \
-                 {THREAD_ROOM_PERCENT} % of its limit of {} series (label combinations). To keep them, raise max_global_series_per_tenant",
+                 {THREAD_ROOM_PERCENT} % of its limit of {} series (label combinations). To keep them, ask the operator for a higher max_global_series_per_tenant",
                 limits.series_max
             );
             self.tally.dropped_parts.push(DroppedData::new(DiscardReason::ThreadLabels, 0, message));
         }
         Ok(())
+    }
+
+    /// Adds the hidden labels that show restarts and a full heap (docs/compatibility/ingest.md#facts-about-a-process). It runs after the
+    /// limits, so that a crash loop cannot use up the tenant's series.
+    fn add_process_facts(&self, split: &mut SamplesGroupedByLabels<'_>, run: Option<&str>) {
+        if run.is_none() {
+            return;
+        }
+        let is_heap_full = labels::get(&self.job.labels, label_name::FULL_HEAP_LABEL) == "true";
+        for group in &mut split.groups {
+            // Replicas that share all their labels would each get series of their own, and scaling would look like restarts.
+            let mut names = WellKnownLabelKind::list_label_names(&WellKnownLabelKind::PROCESS_IDENTITY);
+            if names.any(|name| !labels::get(&group.labels, name).is_empty()) {
+                set(&mut group.labels, label_name::RUN_LABEL, run);
+                set(&mut group.labels, label_name::FULL_HEAP_LABEL, is_heap_full.then_some("true"));
+            }
+        }
     }
 
     /// Derives the profile's id from what the client sent, so that an ingester recognises a retry.
@@ -468,6 +502,9 @@ impl<'a> Pipeline<'a> {
             for frame in &mut frames {
                 version.write_into(frame);
             }
+        }
+        if self.request.stores_sizes {
+            divide_size(self.tally.bytes, &mut frames);
         }
         let shard_key = labels::hash(&self.job.labels);
         let to_append = |frame: ProfileFrame| ProfileToAppend {
@@ -492,6 +529,15 @@ impl<'a> Pipeline<'a> {
 fn find_sender(split: &SamplesGroupedByLabels<'_>) -> SenderKind {
     let first = split.groups.first().map_or(&[][..], |group| &group.labels);
     SenderKind::from_label_values(|name| labels::get(first, name))
+}
+
+/// Gives the frames of a profile, one per service, equal shares of its size. The shares add up exactly.
+fn divide_size(bytes: u64, frames: &mut [ProfileFrame]) {
+    let count = frames.len() as u64;
+    for (at, frame) in (0..).zip(frames) {
+        let share = bytes / count + u64::from(at < bytes % count);
+        frame.received_bytes = u32::try_from(share).unwrap_or(u32::MAX);
+    }
 }
 
 fn dropped_by_rules(series: u64) -> DroppedData {

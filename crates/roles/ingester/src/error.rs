@@ -7,7 +7,7 @@ use flamelake_model::{ErrorCode, HasErrorCode, StatusError, TenantId};
 pub enum IngesterError {
     /// The memory for recent rows (the head) is full, and flushing has not made room yet.
     #[error(
-        "the ingester's memory for recent profiles is full ({held} of at most {max} bytes): push again later, or raise ingester.head-bytes-max"
+        "the ingester's memory for recent profiles is full ({held} of at most {max} bytes): push again later, and tell the operator if ingester.head-bytes-max is reached often"
     )]
     HeadFull {
         /// Bytes in use or reserved.
@@ -16,7 +16,9 @@ pub enum IngesterError {
         max: u64,
     },
     /// A new tenant would exceed the limit of tenants.
-    #[error("the ingester already serves {max} tenants: raise ingester.tenants-max or add ingesters")]
+    #[error(
+        "the ingester already serves {max} tenants: ask the operator for more ingesters or a higher ingester.tenants-max"
+    )]
     TooManyTenants {
         /// The limit, `ingester.tenants-max`.
         max: usize,

@@ -10,7 +10,7 @@ pub enum QuerierError {
     /// The queue is full, or the tenant has used up its half of it.
     #[error(
         "the query queue is full: it holds at most {waiting_max} queries, each tenant may use half of it, and this tenant has \
-         {waiting} waiting; try again later, or raise querier.max-concurrent or querier.max-queued"
+         {waiting} waiting; send fewer queries at once, or ask the operator for a higher querier.max-concurrent or querier.max-queued"
     )]
     TooManyQueries {
         /// The number of waiting queries of the same tenant.
@@ -19,7 +19,9 @@ pub enum QuerierError {
         waiting_max: usize,
     },
     /// The query took too long.
-    #[error("the query took longer than {timeout:?}: shorten the range, add matchers or raise querier.timeout")]
+    #[error(
+        "the query took longer than {timeout:?}: shorten the range, add matchers, or ask the operator for a higher querier.timeout"
+    )]
     Timeout {
         /// The value of `querier.timeout`.
         timeout: Duration,
@@ -32,6 +34,17 @@ pub enum QuerierError {
         /// The value of `querier.timeout`.
         timeout: Duration,
     },
+    /// A rule of the limit `blocked_queries` matches the query.
+    #[error("the operator has blocked this query for tenant {tenant} (blocked_queries): {reason}")]
+    Blocked {
+        /// The tenant that has the rule.
+        tenant: String,
+        /// The reason that the rule gives.
+        reason: String,
+    },
+    /// An operator has cancelled the query.
+    #[error("an operator has cancelled this query: shorten the range or add matchers before you try again")]
+    Cancelled,
     /// The query needs a part of a block that cannot be read, and partial results are not allowed.
     #[error(
         "the query needs stored profiles of tenant {tenant} that are damaged ({blocks} of its blocks; {first}). Query another range or \
@@ -64,6 +77,8 @@ impl HasErrorCode for QuerierError {
         match self {
             Self::TooManyQueries { .. } => ErrorCode::ResourceExhausted,
             Self::Timeout { .. } | Self::BucketTimeout { .. } => ErrorCode::DeadlineExceeded,
+            Self::Blocked { .. } => ErrorCode::FailedPrecondition,
+            Self::Cancelled => ErrorCode::Canceled,
             Self::Damaged { .. } => ErrorCode::DataLoss,
             Self::TooManyReplans { .. } => ErrorCode::Unavailable,
         }

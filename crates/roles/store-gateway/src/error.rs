@@ -13,7 +13,7 @@ pub enum StoreGatewayError {
     },
     /// The query names more blocks than allowed.
     #[error(
-        "the query reads {blocks} blocks, at most {max} are allowed: shorten the range or add matchers, or raise store-gateway.blocks-per-query-max"
+        "the query reads {blocks} blocks, at most {max} are allowed: shorten the range or add matchers, or ask the operator for a higher store-gateway.blocks-per-query-max"
     )]
     TooManyBlocks {
         /// The number of blocks requested.

@@ -279,7 +279,9 @@ async fn read(request: RequestBuilder, bytes_max: usize) -> Result<(HeaderMap, V
         return Err(to_client_error(status, &headers, &body.unwrap_or_default()));
     }
     let why = || {
-        format!("GitHub's response is larger than {bytes_max} bytes: for source files, raise vcs.github.file-bytes-max")
+        format!(
+            "GitHub's response is larger than {bytes_max} bytes: for source files, ask the operator for a higher vcs.github.file-bytes-max"
+        )
     };
     Ok((headers, body.ok_or_else(|| StatusError::resource_exhausted(why()))?))
 }

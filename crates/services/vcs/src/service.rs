@@ -118,7 +118,7 @@ impl SourceCodeService {
     fn enabled(&self) -> Result<&EnabledVcs, StatusError> {
         self.enabled.as_ref().ok_or_else(|| {
             StatusError::unimplemented(
-                "the source code view is off: set vcs.github.client-id, vcs.github.client-secret and vcs.github.session-secret",
+                "the source code view is off: ask the operator to set vcs.github.client-id, vcs.github.client-secret and vcs.github.session-secret",
             )
         })
     }

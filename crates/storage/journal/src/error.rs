@@ -12,7 +12,7 @@ use flamelake_object_storage::StorageError;
 pub enum JournalError {
     /// Too many pushes, or too many bytes, are already queued.
     #[error(
-        "the queue of the write-ahead log is full: try again. If this persists, check for slow storage or raise the setting `{limit}`"
+        "the queue of the write-ahead log is full: try again. If this persists, tell the operator that the storage is slow or `{limit}` is too low"
     )]
     QueueFull {
         /// The configuration key of the limit that was reached.
@@ -28,7 +28,7 @@ pub enum JournalError {
     },
     /// The disk is full or the quota is exhausted.
     #[error(
-        "no space left for the write-ahead log {}: free some space, and pushes resume automatically; a single server with \
+        "no space left for the write-ahead log {}: the operator must free some space, and pushes resume automatically; a single server with \
          compactor.retention-size deletes its oldest profiles to make room for new ones, but not for the files of other programs",
         private(log, "of the server")
     )]
@@ -38,7 +38,7 @@ pub enum JournalError {
     },
     /// The log data that is not yet in blocks has reached `log.bytes-max`.
     #[error(
-        "the write-ahead log is full: {bytes} bytes are waiting to be written to blocks, and `log.bytes-max` allows {bytes_max}. Pushes fail until a flush frees space, so check the server logs for failed flushes (docs/runbooks/pushes.md#flamelakeloguncovered)"
+        "the write-ahead log is full: {bytes} bytes are waiting to be written to blocks, and `log.bytes-max` allows {bytes_max}. Pushes fail until a flush frees space, so the operator must check the server logs for failed flushes (docs/runbooks/pushes.md#flamelakeloguncovered)"
     )]
     UncoveredFull {
         /// Size of the log data that is not yet in blocks.

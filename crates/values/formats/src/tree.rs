@@ -24,7 +24,7 @@ fn record<'a>(reader: &mut ProtobufReader<'a>, limits: Option<DecodeLimits>) -> 
     let length = reader.varint().map_err(fault)?;
     if let Some(max) = limits.map(|limits| limits.name_bytes_max as u64).filter(|max| length > *max) {
         return Err(FormatError::malformed(format!(
-            "tree node name length {length} exceeds maximum {max}: a function name in the profile has too many bytes. Shorten it, or raise the limit max_profile_symbol_value_length"
+            "tree node name length {length} exceeds maximum {max}: a function name in the profile has too many bytes. Shorten it, or ask the operator for a higher max_profile_symbol_value_length"
         )));
     }
     let name = reader.take(length).map_err(fault)?;
@@ -32,7 +32,7 @@ fn record<'a>(reader: &mut ProtobufReader<'a>, limits: Option<DecodeLimits>) -> 
     let children = reader.varint().map_err(fault)?;
     if let Some(max) = limits.map(|limits| limits.samples_max as u64).filter(|max| children > *max) {
         return Err(FormatError::malformed(format!(
-            "tree node children count {children} exceeds maximum {max}: a function in the profile has too many direct callees. Send shorter profiles, or raise the limit max_profile_stacktrace_samples"
+            "tree node children count {children} exceeds maximum {max}: a function in the profile has too many direct callees. Send shorter profiles, or ask the operator for a higher max_profile_stacktrace_samples"
         )));
     }
     Ok(Record { name, value, children })

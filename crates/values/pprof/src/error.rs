@@ -87,7 +87,7 @@ pub enum DecodeError {
     },
     /// More samples than allowed.
     #[error(
-        "profile has {samples} samples, the limit is {limit} (max_profile_stacktrace_samples); send shorter profiles or raise the limit"
+        "profile has {samples} samples, the limit is {limit} (max_profile_stacktrace_samples); send shorter profiles, or ask the operator for a higher limit"
     )]
     TooManySamples {
         /// Number of samples in the profile.

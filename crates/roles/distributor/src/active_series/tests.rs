@@ -78,7 +78,7 @@ fn a_refusal_names_the_label_with_the_most_values() {
     harness.admit(&series("b", "thread.id", 0..50)).unwrap();
     assert_eq!(
         harness.admit(&series("a", "request", 0..7)).unwrap_err().to_string(),
-        "4 series are active and 7 more would exceed the limit of 10 (max_global_series_per_tenant): raise that limit, or give labels fewer values; the label with the \
+        "4 series are active and 7 more would exceed the limit of 10 (max_global_series_per_tenant): give labels fewer values, or ask the operator for a higher limit; the label with the \
          most values is request (7)"
     );
     let refused = harness.admit(&series("c", "pod", 0..1)).unwrap_err();
