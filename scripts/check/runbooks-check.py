@@ -35,7 +35,7 @@ def run(text: str, known: set[str]) -> list[str]:
         os.symlink(exercised.binary(), pathlib.Path(bin_folder, "flamelake"))
         exercised.exercise(url, rounds=1)
         data = re.findall(r"dir: (.*)", exercised.ask(url + "/config")[1])[0].strip()
-        env = os.environ | {"PATH": f"{bin_folder}:{os.environ['PATH']}", "URL": url, "PUSH": url, "RING": url, "ADMIN": url, "TENANT": "anonymous", "PROFILE": str(exercised.PROFILE),
+        env = os.environ | {"PATH": f"{bin_folder}:{os.environ['PATH']}", "URL": url, "PUSH": url, "RING": url, "ADMIN": url, "TENANT": "anonymous", "CANARY": "canary", "PROFILE": str(exercised.PROFILE),
                             "STORE": f"--storage.filesystem.dir={data}", "STORE_OFFLINE": f"--storage.filesystem.dir={data}"}
         for block in runbooks.blocks(text):
             # By default, curl succeeds even on an HTTP error. Make it fail, so that an unknown route is detected.

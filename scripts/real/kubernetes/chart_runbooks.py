@@ -34,7 +34,7 @@ def environment(release: Release) -> dict[str, str]:
     release.kubectl("config", "set-context", "--current", f"--namespace={release.namespace}")
     with contextlib.suppress(FileExistsError):
         (release.folder / "flamelake").symlink_to(exercised.binary())
-    return os.environ | {"PATH": f"{release.folder}:{os.environ['PATH']}", "RELEASE": "flamelake", "TENANT": "anonymous", "PROFILE": str(exercised.PROFILE)}
+    return os.environ | {"PATH": f"{release.folder}:{os.environ['PATH']}", "RELEASE": "flamelake", "TENANT": "anonymous", "CANARY": "canary", "PROFILE": str(exercised.PROFILE)}
 
 
 def run_in_one_shell(blocks: list[str], env: dict[str, str]) -> list[str]:
