@@ -51,7 +51,7 @@ demo: local ## Build what is missing and open the web UI on three days of exampl
 	exec $(LOCAL_BIN) demo $(ARGS)
 
 local: tools page ## Build the server and command line as `run` and `test` do: only the code that takes a server's time is optimised.
-	@[ -x $(LOCAL_BIN) ] || echo "Compiling the server. The first build takes about 15 minutes on two free cores; later ones compile only what has changed."
+	@[ -x $(LOCAL_BIN) ] || echo "Compiling the server. The first build takes a while (docs/install.md); later ones compile only what has changed."
 	cargo build $(LOCAL) -p flamelake
 
 dev: tools page ## Like `run`, but without any optimisation: for trying out an edit.
@@ -59,7 +59,7 @@ dev: tools page ## Like `run`, but without any optimisation: for trying out an e
 	exec $(CARGO_TARGET_DIR)/debug/flamelake $(SERVER_ARGS)
 
 server: tools page ## Build the fully optimised server and command line, for production and benchmarks.
-	@[ -x $(OPTIMISED_BIN) ] || echo "Compiling the optimised server. The first build takes about 30 minutes on two free cores; later ones compile only what has changed."
+	@[ -x $(OPTIMISED_BIN) ] || echo "Compiling the optimised server. The first build takes a while (docs/install.md); later ones compile only what has changed."
 	cargo build $(OPTIMISED) -p flamelake
 
 build: server ## Build these and the tools of benchmarks and simulation.
