@@ -23,7 +23,7 @@ from releases import build_release
 
 # The commit of 0.8.0.
 PREVIOUS_RELEASE = "b702b021"
-NEWEST_FORMAT = 3
+NEWEST_FORMAT = 4
 ORDER = ["store-gateway-0", "store-gateway-1", "compactor-0", "compactor-1", "ingester-0", "ingester-1", "ingester-2", "front-0", "front-1"]
 LATE = {"late-gateway": "store-gateway", "late-ingester": "ingester", "late-compactor": "compactor"}
 FLAGS = ["--auth.multitenancy-enabled=true", "--validation.reject-older-than=0", "--querier.max-query-length=0", "--ring.lease-ttl=8s",

@@ -88,6 +88,7 @@ fn series(pod: usize, profiles: usize, block: u64, stacks: &[u32], random: &mut 
             id: ProfileId(random.random()),
             duration_ns: 15_000_000_000,
             period: 10_000_000,
+            received_bytes: 0,
             total: rows.values[start as usize..].iter().sum(),
             samples_start: start,
             samples_end: rows.stacks.len() as u32,

@@ -23,11 +23,13 @@ pub(crate) fn encode_blocks(
     state: &CatalogState,
     generations: &[Arc<Generation>],
 ) -> Result<Vec<FinishedBlock>, WriteError> {
+    let has_sizes = generations.iter().any(|generation| generation.has_sizes());
     let write_one = |parts: &[Vec<UncoveredRows<'_>>]| {
         let ulid = catalog.generate_block_id(state);
         let log_ranges = log_ranges(generations, state);
         let identity = BlockProvenance { ulid, tenant: tenant.clone(), level: 0, log_ranges, sources: Vec::new() };
-        let mut writer = BlockWriter::new(ulid)?;
+        let writer = BlockWriter::new(ulid)?;
+        let mut writer = if has_sizes { writer.with_sizes()? } else { writer };
         for heads in parts {
             writer.write_partition(partition_rows(heads))?;
         }

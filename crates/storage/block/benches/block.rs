@@ -66,6 +66,7 @@ fn series(number: usize, profiles: usize, stacks: &[u32], random: &mut StdRng) -
             id: ProfileId(random.random()),
             duration_ns: 15_000_000_000,
             period: 10_000_000,
+            received_bytes: 0,
             total: 0,
             samples_start: start,
             samples_end: rows.stacks.len() as u32,

@@ -16,14 +16,16 @@ pub use crate::log_range::{LogRanges, RowTimeBounds, WriteAheadLogRange};
 use crate::shard::Shard;
 use crate::summary::{BlockBloomFilter, BlockSummary};
 
-/// The first version of the block format, which every release can read. Ingesters write blocks in this version.
+/// The first version of the block format, which every release can read.
 pub const FIRST_BLOCK_VERSION: u32 = 1;
 /// The version of the block format that introduced shards, which are blocks that hold only a subset of a tenant's services.
 pub const BLOCK_VERSION_WITH_SHARDS: u32 = 2;
 /// The version of the block format that introduced hourly sums, and log ranges that are limited to a [`RowTimeBounds`].
 pub const BLOCK_VERSION_WITH_HOURLY_SUMS: u32 = 3;
+/// The version of the block format that introduced the column `received_bytes` of the table `profiles`.
+pub const BLOCK_VERSION_WITH_SIZES: u32 = 4;
 /// The highest version of the block format that this release can read.
-pub const BLOCK_VERSION_MAX: u32 = BLOCK_VERSION_WITH_HOURLY_SUMS;
+pub const BLOCK_VERSION_MAX: u32 = BLOCK_VERSION_WITH_SIZES;
 /// Name of the metadata file in the block's folder.
 pub const BLOCK_META_FILE_NAME: &str = "block.json";
 /// A file up to this size is fetched whole, in one request. Transferring the unneeded bytes takes less time than another round trip for
@@ -332,6 +334,11 @@ impl BlockMeta {
             return Err(MetaError::Version(version));
         }
         Ok(Self { summary: None, ..serde_json::from_slice(bytes)? })
+    }
+
+    /// Whether the block stores the size in which each profile was pushed.
+    pub fn has_sizes(&self) -> bool {
+        self.version >= BLOCK_VERSION_WITH_SIZES
     }
 
     /// Number of partitions.

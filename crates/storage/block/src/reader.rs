@@ -4,6 +4,7 @@
 //! symbols. It also caches stacks and values if they are small. A damaged file causes an error that names the file, never a panic.
 
 mod file;
+mod read_counter;
 mod table_reader;
 mod windows;
 mod symbols;
@@ -33,10 +34,11 @@ use tokio::sync::OnceCell;
 
 use self::cached_samples::SampleCache;
 use self::file::BlockFile;
-use self::index::{PROFILE_COLUMNS, PartitionIndex, ProfileIndex, SERIES_COLUMNS, SeriesIndex};
+use self::index::{PartitionIndex, ProfileIndex, SERIES_COLUMNS, SeriesIndex, profile_columns};
 pub use self::lost_meta::derive_block_meta;
 use self::piece_cache::PieceCache;
 pub use self::prefetch::{PartitionDataToRead, PrefetchedBuffers, READ_AHEAD_BYTES_MAX, SampleGranularity};
+pub use self::read_counter::ReadCounter;
 use self::rollups::{ROLLUP_COLUMNS, Rollups};
 pub use self::salvage::SalvageLevel;
 use self::salvage::{Salvage, SalvagedSymbols};
@@ -442,7 +444,7 @@ impl BlockReader {
     async fn profile_index(&self, part: u16) -> Result<&ProfileIndex, ReadError> {
         let read = || async {
             let rows = [self.rows(part, Table::Profiles)?];
-            let read = async { self.table(Table::Profiles).await?.read(&PROFILE_COLUMNS, &rows).await };
+            let read = async { self.table(Table::Profiles).await?.read(profile_columns(&self.meta), &rows).await };
             let (series, columns) = tokio::try_join!(self.series_index(part), read)?;
             let profiles = ProfileIndex::decode(&columns, series, self.rows(part, Table::Samples)?)?;
             self.count_cached(profiles.memory_bytes());

@@ -53,6 +53,9 @@ pub(crate) const TABLES: [Table; 7] = [
 pub(crate) const OPTIONAL_TABLES: [Table; 5] =
     [Table::RollupSamples, Table::Rollups, Table::Pushes, Table::ServiceSamples, Table::ServiceRollups];
 
+/// The last column of `profiles`. Only [some blocks](crate::meta::BlockMeta::has_sizes) have it.
+pub(crate) const SIZE_COLUMN: &str = "received_bytes";
+
 /// The columns of `pushes` after `part`.
 pub(crate) const PUSH_COLUMNS: [&str; 9] =
     ["series", "owner", "first_ms", "spread_ms", "tail_ms", "pushes", "timed_pushes", "duration_ns", "total"];
@@ -158,6 +161,7 @@ impl Table {
                 column("total", Int64, Measured),
                 column("first_sample", UInt64, Delta),
                 column("samples", UInt32, Measured),
+                column(SIZE_COLUMN, UInt32, Measured),
             ],
             Self::Samples => vec![
                 column("part", UInt16, Dictionary),

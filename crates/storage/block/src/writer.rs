@@ -34,8 +34,8 @@ pub use self::spool::UPLOAD_PART_BYTES;
 use self::symbols::UsedSymbols;
 use self::table_writer::TableWriter;
 use crate::meta::{
-    BLOCK_META_FILE_NAME, BLOCK_VERSION_WITH_HOURLY_SUMS, BLOCK_VERSION_WITH_SHARDS, BlockMeta, FIRST_BLOCK_VERSION,
-    PartitionMeta, PartitionRowRanges, RowRange, Ulid, WriteAheadLogRange,
+    BLOCK_META_FILE_NAME, BLOCK_VERSION_WITH_HOURLY_SUMS, BLOCK_VERSION_WITH_SHARDS, BLOCK_VERSION_WITH_SIZES,
+    BlockMeta, FIRST_BLOCK_VERSION, PartitionMeta, PartitionRowRanges, RowRange, Ulid, WriteAheadLogRange,
 };
 use crate::partition::StreamingPartition;
 use crate::shard::Shard;
@@ -146,6 +146,7 @@ pub struct BlockWriter {
     tables: Vec<TableWriter>,
     with_rollups: bool,
     with_long_rollups: bool,
+    with_sizes: bool,
     partitions: Vec<PartitionMeta>,
 }
 
@@ -190,6 +191,7 @@ impl BlockWriter {
             tables: Vec::new(),
             with_rollups: false,
             with_long_rollups: false,
+            with_sizes: false,
             partitions: Vec::new(),
         };
         writer.open(&TABLES)?;
@@ -211,13 +213,21 @@ impl BlockWriter {
         Self { with_long_rollups: true, ..self }
     }
 
+    /// Makes the writer store the size in which each profile was pushed, which requires block version 4. Call it before anything is written.
+    pub fn with_sizes(mut self) -> Result<Self, WriteError> {
+        self.with_sizes = true;
+        let tables: Vec<_> = self.tables.drain(..).map(|writer| writer.table()).collect();
+        self.open(&tables)?;
+        Ok(self)
+    }
+
     fn open(&mut self, tables: &[Table]) -> Result<(), WriteError> {
         for table in tables {
             if self.tables.iter().any(|writer| writer.table() == *table) {
                 continue;
             }
             let failed = |source| WriteError::Table { table: table.name(), block: self.block, source };
-            self.tables.push(TableWriter::new(*table).map_err(failed)?);
+            self.tables.push(TableWriter::new(*table, self.with_sizes).map_err(failed)?);
         }
         Ok(())
     }
@@ -344,7 +354,8 @@ impl BlockWriter {
             self.on_table(Table::Rollups, |table| table.append(rollups))?;
         }
         let tables = self.write_sums(part, &mut rows)?;
-        let (last_samples, profiles, series) = rows.finish();
+        let (last_samples, mut profiles, series) = rows.finish();
+        profiles.columns.extend(self.with_sizes.then_some(profiles.sizes));
         self.on_table(Table::Samples, |table| table.append(last_samples))?;
         self.on_table(Table::Profiles, |table| table.append(profiles.columns))?;
         self.on_table(Table::Series, |table| table.append(series.columns))?;
@@ -443,6 +454,7 @@ impl BlockWriter {
         let meta = BlockMeta {
             // Use the lowest version that can describe the block, so that older releases can read as many blocks as possible.
             version: match shard {
+                _ if self.with_sizes => BLOCK_VERSION_WITH_SIZES,
                 _ if provenance.log_ranges.iter().any(|range| !range.period.is_unbounded()) => {
                     BLOCK_VERSION_WITH_HOURLY_SUMS
                 }

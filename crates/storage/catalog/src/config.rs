@@ -15,7 +15,7 @@ flamelake_config::section! {
         "catalog.orphan-grace" => pub orphan_grace: Duration = Duration::from_secs(24 * 3600),
         /// Number of commits between two checkpoints of a catalog. More commits make a cold start slower.
         "catalog.checkpoint-every" => pub checkpoint_every: u64 = 64,
-        /// Highest storage format to which catalogs and merged blocks are upgraded: 1, 2 or 3. In a cluster, the lowest value of all
+        /// Highest storage format to which catalogs and merged blocks are upgraded: 1 to 4. In a cluster, the lowest value of all
         /// members applies. Earlier releases cannot read later formats. Tenants that already have a later format keep it.
         "catalog.format-max" => pub format_max: u32 = crate::CATALOG_FORMAT_MAX,
         /// How long all cluster members must have supported a new storage format before the first tenant is upgraded to it. Until then, you

@@ -32,6 +32,7 @@ mod cache;
 mod partition_list_cache;
 mod upgrade;
 mod store;
+mod installation;
 mod load;
 mod chain;
 mod changes;

@@ -91,6 +91,13 @@ impl FormatUpgrade {
         if needs_no_delay { common } else { common.min(self.stored.load(Ordering::Acquire)).max(FORMAT) }
     }
 
+    /// Whether `format` is in use, and neither `catalog.format-max` nor a known member holds it back. An incomplete list of members does
+    /// not count against it, because members that cannot read a format in use get no work.
+    pub(crate) fn is_in_use(&self, config: &CatalogConfig, format: u32) -> bool {
+        let common = self.members.get().and_then(|members| (members.common_format)()).unwrap_or(format);
+        self.stored.load(Ordering::Acquire).min(common).min(config.format_max) >= format
+    }
+
     /// Returns the highest catalog format that all processes of the cluster can read, and that `catalog.format-max` allows.
     pub(crate) fn common_format(&self, config: &CatalogConfig) -> u32 {
         let Some(common) = self.members.get().and_then(|members| (members.common_format)()) else { return FORMAT };

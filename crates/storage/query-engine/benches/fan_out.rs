@@ -77,6 +77,7 @@ fn series(pod: usize, stacks: &[u32], random: &mut StdRng) -> ProfilesOfOneSerie
             id: ProfileId(random.random()),
             duration_ns: 15_000_000_000,
             period: 1,
+            received_bytes: 0,
             total: rows.values[start as usize..].iter().sum(),
             samples_start: start,
             samples_end: rows.stacks.len() as u32,

@@ -70,6 +70,7 @@ fn series(pod: usize, profiles: usize, stacks: &[u32], random: &mut StdRng) -> P
             id: ProfileId(random.random()),
             duration_ns: 15_000_000_000,
             period: 1,
+            received_bytes: 0,
             total: rows.values[start as usize..].iter().sum(),
             samples_start: start,
             samples_end: rows.stacks.len() as u32,

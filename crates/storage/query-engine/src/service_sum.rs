@@ -204,7 +204,16 @@ impl ServiceSum {
         let time_ns = self.series[0].min_time.0;
         let id = ProfileId([0; 16]);
         let samples_end = self.stacks.len() as u32;
-        [ProfileRow { time_ns, id, duration_ns: 0, period: 0, total: 0, samples_start: 0, samples_end }]
+        [ProfileRow {
+            time_ns,
+            id,
+            duration_ns: 0,
+            period: 0,
+            received_bytes: 0,
+            total: 0,
+            samples_start: 0,
+            samples_end,
+        }]
     }
 }
 

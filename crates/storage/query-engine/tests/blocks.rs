@@ -72,6 +72,7 @@ fn series(pod: usize, stacks: &[u32], random: &mut StdRng) -> ProfilesOfOneSerie
             id: ProfileId(random.random()),
             duration_ns: 0,
             period: 1,
+            received_bytes: 0,
             total: rows.values[start as usize..].iter().sum(),
             samples_start: start,
             samples_end: rows.stacks.len() as u32,

@@ -208,6 +208,7 @@ impl Assembler {
             time_ns: spec.time_ns,
             duration_ns: spec.duration_ns,
             period: spec.period,
+            received_bytes: 0,
             strings: self.strings,
             service_name,
             name,

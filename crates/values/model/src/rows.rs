@@ -14,6 +14,8 @@ pub struct ProfileRow {
     pub duration_ns: i64,
     /// The profile's sampling period, in the period unit of its profile type.
     pub period: i64,
+    /// The uncompressed size in which the profile was pushed, for billing. All rows of a profile repeat it. 0 if it is unknown.
+    pub received_bytes: u32,
     /// Wrapping sum of the profile's sample values.
     pub total: i64,
     /// Index of the profile's first sample in the accompanying sample columns.

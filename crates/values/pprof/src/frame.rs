@@ -178,6 +178,8 @@ pub struct ProfileFrame {
     pub duration_ns: i64,
     /// Sampling period in units of the period type.
     pub period: i64,
+    /// The uncompressed size in which the profile was pushed, for billing. 0 if it is unknown, or if the cluster cannot store it yet.
+    pub received_bytes: u32,
     /// The table that every [`StringRef`] points into.
     pub strings: StringTable,
     /// The value of the label `service_name`, by which stored data is partitioned. It is the same for all samples of this profile.

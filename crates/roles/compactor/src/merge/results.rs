@@ -58,10 +58,12 @@ impl ResultBlocks {
         // Keep block format 2 if any source block has it, even if the tenant's catalog was lost and recreated in format 1.
         let is_version_2 =
             is_format_2 || places.len() > 1 || sources.iter().any(|reader| reader.meta().version > FIRST_BLOCK_VERSION);
+        let has_sizes = task.hourly_labels.is_none() && sources.iter().any(|reader| reader.meta().has_sizes());
         let mut parts = Vec::new();
         for ((shard, period), &ulid) in places.into_iter().zip(ulids) {
             let writer = BlockWriter::new(ulid)?.with_rollups()?;
             let writer = if is_version_2 { writer.with_daily_and_service_rollups() } else { writer };
+            let writer = if has_sizes { writer.with_sizes()? } else { writer };
             let level = if period.last_ns == i64::MAX && task.ends_in_open_day { 1 } else { task.job.level };
             parts.push(Part { ulid, level, shard, period, writer, open: None });
         }

@@ -438,6 +438,7 @@ fn partition(rows: &Rows) -> InMemoryPartition {
             id: flamelake_model::ProfileId(profile.id),
             duration_ns: 7,
             period: 100,
+            received_bytes: 0,
             total: profile.samples.iter().map(|(_, value, _)| value).sum(),
             samples_start,
             samples_end: to.stacks.len() as u32,

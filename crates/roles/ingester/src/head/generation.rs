@@ -267,8 +267,8 @@ impl AppendBuffers {
 /// Builds the profile row for one sample type of a pushed profile. The range of samples is filled in later, by the chunk that stores the
 /// row.
 fn profile_row(frame: &ProfileFrame, total: i64) -> ProfileRow {
-    let ProfileFrame { time_ns, id, duration_ns, period, .. } = *frame;
-    ProfileRow { time_ns, id, duration_ns, period, total, samples_start: 0, samples_end: 0 }
+    let ProfileFrame { time_ns, id, duration_ns, period, received_bytes, .. } = *frame;
+    ProfileRow { time_ns, id, duration_ns, period, received_bytes, total, samples_start: 0, samples_end: 0 }
 }
 
 /// The rows of one tenant from a contiguous range of segments of one log.
@@ -322,6 +322,13 @@ impl Generation {
     pub(crate) fn count_rows(&self) -> u64 {
         let series = self.partitions.values().flat_map(|partition| partition.series.iter());
         series.flat_map(|series| &series.chunks).map(|chunk| chunk.profiles.len() as u64).sum()
+    }
+
+    /// Whether any row has the size in which its profile was pushed.
+    pub(crate) fn has_sizes(&self) -> bool {
+        let series = self.partitions.values().flat_map(|partition| partition.series.iter());
+        let mut chunks = series.flat_map(|series| &series.chunks);
+        chunks.any(|chunk| chunk.profiles.iter().any(|row| row.received_bytes > 0))
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -299,6 +299,7 @@ mod tests {
                     id,
                     duration_ns: 0,
                     period: 0,
+                    received_bytes: 0,
                     total: 0,
                     samples_start: 0,
                     samples_end: 0,

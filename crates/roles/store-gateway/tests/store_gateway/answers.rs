@@ -145,6 +145,7 @@ fn block_of_frame(owner: &TenantId, number: u64, frame: &ProfileFrame, level: u3
         id: ProfileId(u128::from(number).to_be_bytes()),
         duration_ns: 0,
         period: 1,
+        received_bytes: 0,
         total: samples.iter().map(|(_, value)| value).sum(),
         samples_start: 0,
         samples_end: samples.len() as u32,

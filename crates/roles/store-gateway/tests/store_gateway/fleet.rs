@@ -87,6 +87,7 @@ fn partition(service: usize, hour: usize, stacks: usize) -> InMemoryPartition {
                 id: ProfileId((salt as u128).to_be_bytes()),
                 duration_ns: 0,
                 period: 1,
+                received_bytes: 0,
                 total: rows.values[start..].iter().sum(),
                 samples_start: start as u32,
                 samples_end: rows.stacks.len() as u32,

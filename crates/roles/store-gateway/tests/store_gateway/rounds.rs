@@ -86,6 +86,7 @@ fn partition(service: usize, shape: Shape) -> InMemoryPartition {
             id: ProfileId(random.random()),
             duration_ns: 0,
             period: 1,
+            received_bytes: 0,
             total: series.values[start..].iter().sum(),
             samples_start: start as u32,
             samples_end: series.stacks.len() as u32,

@@ -15,7 +15,7 @@ use parquet::errors::ParquetError;
 use parquet::file::reader::{ChunkReader, Length};
 use tokio::sync::OnceCell;
 
-use super::ReadError;
+use super::{ReadCounter, ReadError};
 use crate::checksum::{align_to_chunks, verify};
 use crate::meta::{FileMeta, Ulid, WHOLE_FILE_BYTES_MAX};
 
@@ -162,6 +162,7 @@ impl BlockFile {
             verify(&bytes, range.start, chunk, &self.meta.crc32c).map_err(|at| {
                 self.damaged(format!("checksum differs in bytes {} to {}", at * chunk, (at + 1) * chunk))
             })?;
+            ReadCounter::add_to_current(bytes.len());
             segments.push((range.start, bytes));
         }
         Ok(FetchedBytes::new(segments, self.meta.bytes))

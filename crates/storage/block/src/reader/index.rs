@@ -10,13 +10,19 @@ use flamelake_model::{LabelInterner, Labels, ProfileId, TimestampNs, label_name}
 
 use super::ReadError;
 use super::table_reader::Columns;
+use crate::meta::BlockMeta;
+use crate::table::SIZE_COLUMN;
 
 /// Columns of `series` that [`SeriesIndex::decode`] needs.
 pub(super) const SERIES_COLUMNS: [&str; 6] =
     ["labels", "min_time_ns", "max_time_ns", "first_profile", "profiles", "scale"];
-/// Columns of `profiles` that [`ProfileIndex::decode`] needs.
-pub(super) const PROFILE_COLUMNS: [&str; 7] =
-    ["time_ns", "profile_id", "duration_ns", "period", "total", "first_sample", "samples"];
+
+/// Returns the columns of `profiles` that [`ProfileIndex::decode`] needs.
+pub(super) fn profile_columns(block: &BlockMeta) -> &'static [&'static str] {
+    const ALL: &[&str] =
+        &["time_ns", "profile_id", "duration_ns", "period", "total", "first_sample", "samples", SIZE_COLUMN];
+    if block.has_sizes() { ALL } else { &ALL[..ALL.len() - 1] }
+}
 
 /// Maximum number of runs in a partition. A run is a sequence of series with the same profile type, and is cached as a unit. With more
 /// runs, all series of the partition are treated as one run.
@@ -161,6 +167,8 @@ fn decode_profiles(columns: &Columns<'_>, samples: Range<u64>) -> Result<Vec<Pro
     let totals = columns.numbers::<Int64Type>("total")?;
     let firsts = columns.numbers::<UInt64Type>("first_sample")?;
     let counts = columns.numbers::<UInt32Type>("samples")?;
+    let sizes =
+        if columns.has(SIZE_COLUMN) { columns.numbers::<UInt32Type>(SIZE_COLUMN)? } else { vec![0; times.len()] };
     let ids = decode_ids(columns)?;
     let mut rows = Vec::with_capacity(times.len());
     let mut next = samples.start;
@@ -174,6 +182,7 @@ fn decode_profiles(columns: &Columns<'_>, samples: Range<u64>) -> Result<Vec<Pro
             id: ids[at],
             duration_ns: durations[at],
             period: periods[at],
+            received_bytes: sizes[at],
             total: totals[at],
             samples_start: sample_number(columns, next - samples.start)?,
             samples_end: sample_number(columns, end - samples.start)?,

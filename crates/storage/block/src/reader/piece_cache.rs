@@ -151,6 +151,7 @@ mod tests {
             id: ProfileId([0; 16]),
             duration_ns: 0,
             period: 0,
+            received_bytes: 0,
             total: 0,
             samples_start,
             samples_end: samples_start + 10,

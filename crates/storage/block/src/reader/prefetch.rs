@@ -12,12 +12,12 @@ use flamelake_symbols::SymbolDetailLevel;
 use futures::future::try_join_all;
 
 use super::file::Prefetch;
-use super::index::{PROFILE_COLUMNS, SERIES_COLUMNS};
+use super::index::{SERIES_COLUMNS, profile_columns};
 use super::rollups::ROLLUP_COLUMNS;
 use super::samples::sample_bytes;
 use super::windows::Windows;
 use super::{BlockReader, FRAME_COLUMNS, ReadError};
-use crate::meta::PartitionMeta;
+use crate::meta::{BlockMeta, PartitionMeta};
 use crate::sums::PrecomputedSumsKind;
 use crate::table::{OPTIONAL_TABLES, PUSH_COLUMNS, TABLES, Table};
 
@@ -78,7 +78,7 @@ impl PartitionDataToRead {
     }
 
     /// Returns the columns of `table` that the query reads. The list is empty if it does not read the table.
-    fn columns(&self, table: Table) -> Vec<&'static str> {
+    fn columns(&self, block: &BlockMeta, table: Table) -> Vec<&'static str> {
         let has_symbols = self.symbols.is_some();
         let has_frames = self.symbols >= Some(SymbolDetailLevel::Frames);
         let has_locations = self.symbols == Some(SymbolDetailLevel::Locations);
@@ -89,7 +89,7 @@ impl PartitionDataToRead {
             Table::ServiceRollups => if_so(is_by_service, &ROLLUP_COLUMNS),
             Table::ServiceSamples => if_so(is_by_service, &["stack", "value"]),
             Table::Series => SERIES_COLUMNS.to_vec(),
-            Table::Profiles => if_so(self.profiles || self.samples.is_some(), &PROFILE_COLUMNS),
+            Table::Profiles => if_so(self.profiles || self.samples.is_some(), profile_columns(block)),
             Table::Stacks => if_so(has_symbols, &["fnstack"]),
             Table::FunctionStacks => if_so(has_symbols, &["up", "function"]),
             Table::Functions => if_so(has_symbols || self.functions, &["name"]),
@@ -141,7 +141,7 @@ impl BlockReader {
         let mut bytes = 0_u64;
         for (table, file, _) in self.tables.iter().filter(|(_, file, _)| !file.is_small()) {
             let has_sums = *table == Table::Samples && data_to_read.samples == Some(SampleGranularity::Summed);
-            if data_to_read.columns(*table).is_empty()
+            if data_to_read.columns(&self.meta, *table).is_empty()
                 || (has_sums && self.has_rollups(partition_number)?)
                 || self.is_cached(partition_number, *table, data_to_read)?
             {
@@ -190,7 +190,7 @@ impl BlockReader {
         let mut wanted = Vec::new();
         let has_index = self.is_index_cached(parts);
         for table in TABLES.into_iter().chain(OPTIONAL_TABLES) {
-            let columns = needs.columns(table);
+            let columns = needs.columns(&self.meta, table);
             // If the lists of series and profiles are cached, fetch no samples here. `plan_sample_fetch` can then select exactly the rows
             // that are missing.
             let is_by_series = matches!(table, Table::Samples | Table::RollupSamples);

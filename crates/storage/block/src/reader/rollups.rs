@@ -171,6 +171,7 @@ pub(super) fn as_profiles(sums: &[(u32, Rollup)]) -> Vec<(u32, ProfileRow)> {
         id: ProfileId([0; 16]),
         duration_ns: 0,
         period: 0,
+        received_bytes: 0,
         total: 0,
         samples_start: rollup.first,
         samples_end: rollup.first + rollup.count,

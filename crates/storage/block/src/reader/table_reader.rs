@@ -314,6 +314,11 @@ impl Columns<'_> {
         self.batches.iter().map(RecordBatch::num_rows).sum()
     }
 
+    /// Whether the column was read.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.names.iter().any(|each| each == name)
+    }
+
     /// Returns the arrays of one column, one per batch. Fails unless the column has the type `A`.
     pub(super) fn parts<A: Array + 'static>(&self, name: &str) -> Result<Vec<&A>, ReadError> {
         debug_assert!(self.names.iter().any(|each| each == name), "column {name} was not read");

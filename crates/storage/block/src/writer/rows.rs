@@ -67,6 +67,8 @@ struct Series {
 /// The columns of `profiles`, and the totals for the partition's metadata.
 pub(super) struct FinishedProfiles {
     pub(super) columns: Vec<Column>,
+    /// The column `received_bytes`, which only some blocks have.
+    pub(super) sizes: Column,
     pub(super) count: u64,
     pub(super) samples: u64,
     pub(super) min_time_ns: i64,
@@ -278,6 +280,7 @@ impl Profiles {
         ];
         FinishedProfiles {
             columns,
+            sizes: values(UInt32Array::from_iter_values(rows.iter().map(|row| row.received_bytes))),
             count: rows.len() as u64,
             samples,
             min_time_ns: rows.iter().map(|row| row.time_ns).min().unwrap_or_default(),

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use arrow_array::{Array, ArrayRef};
-use arrow_schema::{DataType, Field, SchemaRef};
+use arrow_schema::{DataType, Field, Schema, SchemaRef};
 use bytes::Bytes;
 use parquet::arrow::ArrowSchemaConverter;
 use parquet::arrow::arrow_writer::{ArrowColumnChunk, ArrowColumnWriter, ArrowRowGroupWriterFactory, compute_leaves};
@@ -22,7 +22,7 @@ use super::run_pages::{encode_nulls, encode_runs};
 use super::spool::Spool;
 use crate::checksum::CHUNK_BYTES;
 use crate::meta::FileMeta;
-use crate::table::{ColumnEncoding, Table};
+use crate::table::{ColumnEncoding, SIZE_COLUMN, Table};
 
 /// The minimum number of rows for which a partition gets a Parquet row group of its own. Smaller partitions share a row group, so that the
 /// file's footer stays small.
@@ -61,12 +61,14 @@ pub(super) struct TableWriter {
 }
 
 impl TableWriter {
-    pub(super) fn new(table: Table) -> Result<Self> {
-        let schema = table.schema();
+    pub(super) fn new(table: Table, has_sizes: bool) -> Result<Self> {
+        let mut columns = table.columns();
+        columns.retain(|(field, _)| has_sizes || field.name() != SIZE_COLUMN);
+        let schema = Arc::new(Schema::new(columns.iter().map(|(field, _)| field.clone()).collect::<Vec<_>>()));
         let parquet_schema = ArrowSchemaConverter::new().convert(&schema)?.root_schema_ptr();
         let properties = Arc::new(base_properties().build());
         let file = SerializedFileWriter::new(Spool::default(), Arc::clone(&parquet_schema), properties)?;
-        let columns = table.columns().into_iter().map(|(field, coding)| (field.name().clone(), coding)).collect();
+        let columns = columns.into_iter().map(|(field, coding)| (field.name().clone(), coding)).collect();
         Ok(Self {
             table,
             schema,

@@ -81,7 +81,7 @@ async fn an_unknown_version_and_a_foreign_block_are_refused() {
     let bucket = store(&block.files).await;
     let key = format!("{}block.json", block_folder(&tenant(), ULID));
     for (version, owner, expected) in
-        [(4, "team-a", "upgrade"), (1, "team-b", "team-b"), (1, "team-a", ""), (2, "team-a", ""), (3, "team-a", "")]
+        [(5, "team-a", "upgrade"), (1, "team-b", "team-b"), (1, "team-a", ""), (2, "team-a", ""), (3, "team-a", "")]
     {
         let mut meta = block.meta.clone();
         meta.version = version;

@@ -1,11 +1,12 @@
 //! Round trips: what was written is read back, by rows, names, time and series.
 
+use flamelake_block::writer::{BlockProvenance, BlockWriter};
 use flamelake_model::TimestampNs;
-use flamelake_model::rows::{OptionalSampleColumns, SampleBatch};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch};
 use flamelake_symbols::SymbolDetailLevel;
 use proptest::prelude::*;
 
-use crate::support::{Shape, open, partition, rows_read, rows_written, store, write};
+use crate::support::{Shape, ULID, open, partition, rows_read, rows_written, store, tenant, write};
 
 fn runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap()
@@ -37,6 +38,31 @@ proptest! {
     ) {
         check(seed, Shape { series, profiles, samples, spans }, partitions, (from, from + 300_000));
     }
+}
+
+#[test]
+fn sizes_come_back_from_a_block_of_version_4() {
+    let mut rows = partition("shop", 7, Shape { series: 1, profiles: 4, samples: 3, spans: false });
+    let mut sizes = Vec::new();
+    for (row, size) in rows.series[0].profiles.iter_mut().zip([u32::MAX, 0, 70_000].into_iter().cycle()) {
+        row.received_bytes = size;
+        sizes.push(size);
+    }
+    assert!(sizes.len() >= 2);
+    let mut writer = BlockWriter::new(ULID).unwrap().with_sizes().unwrap();
+    writer.write_partition(rows).unwrap();
+    let provenance =
+        BlockProvenance { ulid: ULID, tenant: tenant(), level: 0, log_ranges: Vec::new(), sources: Vec::new() };
+    let block = writer.finish(provenance).unwrap();
+    assert_eq!(block.meta.version, 4);
+    runtime().block_on(async {
+        let reader = open(&store(&block.files).await).await.unwrap();
+        let mut read = Vec::new();
+        let mut collect = |_, rows: &[ProfileRow]| read.extend(rows.iter().map(|row| row.received_bytes));
+        reader.read_profile_rows(0, &[0], TimestampNs(i64::MIN), TimestampNs(i64::MAX), &mut collect).await.unwrap();
+        assert_eq!(read, sizes);
+        assert_eq!(reader.find_unknown_data().await.unwrap(), Vec::<String>::new());
+    });
 }
 
 #[test]
@@ -116,11 +142,12 @@ fn names_are_distinct_and_only_used_symbols_are_kept() {
     let series = &mut rows.series[0];
     series.stacks = vec![leaf];
     series.values = vec![1];
-    series.profiles = vec![flamelake_model::rows::ProfileRow {
+    series.profiles = vec![ProfileRow {
         time_ns: 1,
         id: flamelake_model::ProfileId([1; 16]),
         duration_ns: 0,
         period: 0,
+        received_bytes: 0,
         total: 1,
         samples_start: 0,
         samples_end: 1,

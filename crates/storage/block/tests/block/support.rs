@@ -127,6 +127,7 @@ fn series(service: &str, number: usize, stacks: &[u32], shape: Shape, random: &m
             id: ProfileId(random.random()),
             duration_ns: random.random_range(0..3),
             period: 100,
+            received_bytes: 0,
             total: values.iter().sum(),
             samples_start: start,
             samples_end: rows.stacks.len() as u32,

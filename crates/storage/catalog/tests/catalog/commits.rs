@@ -193,7 +193,7 @@ async fn a_checkpoint_stands_above_damage() {
 async fn what_a_later_version_wrote_is_not_damage() {
     let bucket = Bucket::in_memory();
     six_flushes(&bucket).await;
-    bucket.put(&key(6), Bytes::from_static(b"{\"format\": 4}")).await.unwrap();
+    bucket.put(&key(6), Bytes::from_static(b"{\"format\": 5}")).await.unwrap();
     let error = store_on(&bucket, SystemClock::shared()).load(&tenant()).await.unwrap_err();
     assert_eq!(error.code(), ErrorCode::DataLoss);
     assert!(error.to_string().contains(&key(6)) && error.to_string().contains("upgrade"), "{error}");

@@ -235,6 +235,7 @@ fn rows(labels: Labels, mut profiles: Vec<&TestProfile>, symbols: &mut Symbols) 
             id: profile.id,
             duration_ns: 0,
             period: 0,
+            received_bytes: 0,
             total: profile.samples.iter().fold(0, |sum, sample| sum.wrapping_add(sample.value)),
             samples_start: start,
             samples_end: rows.stacks.len() as u32,

@@ -136,6 +136,7 @@ fn empty_frame(strings: StringTable) -> ProfileFrame {
         time_ns: 0,
         duration_ns: 0,
         period: 0,
+        received_bytes: 0,
         strings,
         service_name: 0,
         name: 0,

@@ -1,7 +1,7 @@
 //! The binary encoding of a profile frame, as sent to ingesters and stored in the write-ahead log. This layer adds no compression and no
 //! checksum.
 //!
-//! The layout is a version byte, the header (id, service name, time), the strings, and then the arrays in the order of [`ProfileFrame`].
+//! The layout is a version byte, the header (size, id, service name, time), the strings, and then the arrays in the order of [`ProfileFrame`].
 //! Numbers are LEB128. Sequences are delta-encoded, and numbers that may be negative are zigzag-encoded.
 //!
 //! A count precedes its items. The reader accepts it only if the remaining bytes could hold that many items, so a forged count cannot cause
@@ -13,15 +13,18 @@ use flamelake_model::{ErrorCode, HasErrorCode, ProfileId};
 use super::{Function, Line, Location, Mapping, ProfileFrame, SameLabelSampleRange, StringTable, ValueType, deltas};
 use crate::reader::ProtobufReader;
 
-pub(super) const VERSION: u8 = 1;
+/// The version of a frame without a size, which every release can read.
+pub(super) const FIRST_VERSION: u8 = 1;
+/// In this version, four little-endian bytes of [`ProfileFrame::received_bytes`] follow the version byte.
+pub(super) const VERSION_WITH_SIZE: u8 = 2;
 
 /// Why bytes could not be decoded as a profile frame, the form in which a profile is sent to an ingester.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProfileFrameError {
     /// The bytes were written by a newer release, or are not a profile frame at all.
     #[error(
-        "cannot read a profile in version {found} of Flamelake's internal encoding, because this release supports only version {}. If a newer release wrote the profile, upgrade this server; otherwise the data is damaged",
-        VERSION
+        "cannot read a profile in version {found} of Flamelake's internal encoding, because this release supports only versions up to {}. If a newer release wrote the profile, upgrade this server; otherwise the data is damaged",
+        VERSION_WITH_SIZE
     )]
     Version {
         /// The version byte that was read.
@@ -48,6 +51,8 @@ pub struct ProfileFrameHeader<'a> {
     pub service_name: &'a str,
     /// Time of the profile in nanoseconds.
     pub time_ns: i64,
+    /// See [`ProfileFrame::received_bytes`].
+    pub received_bytes: u32,
 }
 
 impl ProfileFrame {
@@ -75,7 +80,7 @@ impl ProfileFrame {
     }
 
     fn decode_all(input: &mut Input<'_>) -> Result<Self, Fault> {
-        let ProfileFrameHeader { id, service_name: header_service, time_ns } = input.header()?;
+        let ProfileFrameHeader { id, service_name: header_service, time_ns, received_bytes } = input.header()?;
         let duration_ns = input.signed()?;
         let period = input.signed()?;
         let strings = decode_strings(input)?;
@@ -96,6 +101,7 @@ impl ProfileFrame {
             time_ns,
             duration_ns,
             period,
+            received_bytes,
             strings,
             service_name,
             name,
@@ -296,14 +302,17 @@ impl<'a> Input<'a> {
     }
 
     fn header(&mut self) -> Result<ProfileFrameHeader<'a>, Fault> {
-        let version = self.byte()?;
-        if version != VERSION {
-            self.unknown_version = Some(version);
-            return Err("the format version of the encoded profile is not supported");
-        }
+        let received_bytes = match self.byte()? {
+            FIRST_VERSION => 0,
+            VERSION_WITH_SIZE => u32::from_le_bytes(self.array()?),
+            unknown => {
+                self.unknown_version = Some(unknown);
+                return Err("the format version of the encoded profile is not supported");
+            }
+        };
         let id = ProfileId(self.array()?);
         let service_name = std::str::from_utf8(self.reader.bytes()?).map_err(|_| "the service name is not UTF-8")?;
-        Ok(ProfileFrameHeader { id, service_name, time_ns: self.signed()? })
+        Ok(ProfileFrameHeader { id, service_name, time_ns: self.signed()?, received_bytes })
     }
 
     fn byte(&mut self) -> Result<u8, Fault> {

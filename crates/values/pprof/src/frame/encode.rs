@@ -3,14 +3,19 @@
 use fearless_simd::Level;
 use flamelake_model::varint::VarintWriter;
 
-use super::codec::VERSION;
+use super::codec::{FIRST_VERSION, VERSION_WITH_SIZE};
 use super::{Function, Mapping, ProfileFrame, ValueType, deltas};
 
 impl ProfileFrame {
     /// Appends this profile to `out`, in the binary encoding that is sent to ingesters.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.reserve(self.bytes_estimate());
-        out.push(VERSION);
+        if self.received_bytes == 0 {
+            out.push(FIRST_VERSION);
+        } else {
+            out.push(VERSION_WITH_SIZE);
+            out.extend_from_slice(&self.received_bytes.to_le_bytes());
+        }
         out.extend_from_slice(&self.id.0);
         encode_text(self.strings.get(self.service_name), out);
         VarintWriter::append(out, |out| {

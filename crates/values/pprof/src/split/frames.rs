@@ -572,6 +572,7 @@ fn empty_frame(id: ProfileId, profile: &ScannedProfile) -> ProfileFrame {
         time_ns: profile.time_nanos,
         duration_ns: profile.duration_nanos,
         period: profile.period,
+        received_bytes: 0,
         strings: StringTable::default(),
         service_name: 0,
         name: 0,

@@ -57,6 +57,14 @@ fn headers_need_only_the_start() {
 }
 
 #[test]
+fn only_a_frame_with_a_size_needs_version_2() {
+    assert_eq!(encoded(&rich())[0], 1);
+    let frame = ProfileFrame { received_bytes: 70_000, ..rich() };
+    let bytes = encoded(&frame);
+    assert_eq!((bytes[0], ProfileFrame::decode(&bytes)), (2, Ok(frame)));
+}
+
+#[test]
 fn other_versions_are_named() {
     let mut bytes = encoded(&rich());
     bytes[0] = 9;
