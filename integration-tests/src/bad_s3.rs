@@ -48,6 +48,9 @@ pub enum Quirk {
     /// S3 responds with 409 and stores nothing if a conditional create races with another request. The proxy does so for the first create
     /// of each key.
     Conflicts,
+    /// A store whose clock agrees with a faked one. The real server refuses a signature from another time, so the proxy removes it. The
+    /// bucket must [allow unsigned requests](flamelake_testkit::s3_server::S3Server::allow_unsigned_requests).
+    AcceptsAnyClock,
 }
 
 /// An HTTP proxy that injects faults into the requests to an S3 server. It stops accepting connections when dropped.
@@ -183,6 +186,10 @@ impl Shared {
         let (mut parts, body) = request.into_parts();
         let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
         parts.uri = Uri::try_from(format!("http://{}{path}", self.upstream))?;
+        if *self.quirk.lock() == Some(Quirk::AcceptsAnyClock) {
+            parts.headers.remove("authorization");
+            parts.headers.remove("x-amz-date");
+        }
         let body = bytes(body).await?;
         let response = self.client.request(Request::from_parts(parts, Full::new(body))).await?;
         let (parts, body) = response.into_parts();

@@ -85,6 +85,7 @@ def call_queries(call: Api) -> None:
         assert call("list_kinds" + suffix)["kinds"]
     call("get_readings", None, 400, include="colours")
     assert call("get_overview", query='{service_name="shop"}')["kinds"]
+    assert call("rank_changes", query='{service_name="shop"}', since="now-5m")["summary"]
     assert call("list_marks")["marks"] == []
     assert call("find_trace", id="4bf92f3577b34da6a3ce929d0e0e4736")["summary"]
     assert call("read_ids", text="span=0xB7AD6B7169203331")["spans"] == ["b7ad6b7169203331"]
@@ -112,6 +113,15 @@ def call_queries(call: Api) -> None:
     assert call("list_refusals")["recent"] and call("list_costs")["services"] and call("get_cardinality")["labels"]
 
 
+def call_receivers(call: Api) -> None:
+    # The server itself stands in for a chat, and refuses the test message.
+    call("patch_tenant", {"limits": {"findings_receiver_hosts": urllib.parse.urlsplit(call.url).netloc}}, tenant=TENANT)
+    call("set_own_receiver", {"url": call.url + "/hook", "kinds": ["leak"]}, name="own")
+    assert [it["name"] for it in call("list_own_receivers")["receivers"]] == ["own"]
+    assert not call("test_receiver", name="own")["receivers"][0]["is_accepted"]
+    assert not call("remove_own_receiver", name="own")["receivers"]
+
+
 def call_methods(call: Api) -> None:
     times = {"start": int(time.time() - 3600) * 1000, "end": int(time.time() + 60) * 1000}
     selection = {**times, "profileTypeID": exercised.TYPE, "labelSelector": "{}"}
@@ -129,6 +139,7 @@ def call_methods(call: Api) -> None:
         "Querier_SelectMergeSpanProfile": {**selection, "spanSelector": ["0102030405060708"]}, "Querier_SelectSeries": {**selection, "step": 60, "groupBy": ["pod"]},
         "Querier_SelectHeatmap": {**selection, "step": 60, "queryType": "HEATMAP_QUERY_TYPE_INDIVIDUAL", "exemplarType": "EXEMPLAR_TYPE_INDIVIDUAL"},
         "Querier_Diff": {"left": selection, "right": selection}, "AdHocProfile_Get": {"id": file}, "AdHocProfile_Diff": {"leftId": file, "rightId": file},
+        "AdHocProfile_Delete": {"id": file},
         "Settings_Set": {"setting": {"name": "colour", "value": "blue"}}, "Settings_Get": {}, "Settings_Delete": {"name": "colour"},
         "RecordingRules_ListRecordingRules": {}, "RecordingRules_GetRecordingRule": {"id": rule}, "RecordingRules_DeleteRecordingRule": {"id": rule},
         "Debuginfo_ShouldInitiateUpload": {"file": build}, "Debuginfo_ListDebuginfo": {}, "Debuginfo_DeleteDebuginfo": build,
@@ -145,10 +156,19 @@ def call_operators(call: Api) -> None:
     assert call("list_refused_senders")["senders"]
     call("flush", None, 204)
     call("get_delete", id=call("create_delete", {"selector": '{version="1"}', "start": 1})["id"])
+    call("put_plan", {"limits": {"monthly_quota_bytes": "1GiB"}}, plan="gold")
+    assert call("patch_plan", {"limits": {"ingestion_rate_mb": 8}}, plan="gold") == call("list_plans")["plans"][0]
+    call("patch_tenant", {"plan": "gold"}, tenant=TENANT)
+    assert call("get_own_usage")["quota"]["state"] == "ok"
+    call("patch_tenant", {"plan": ""}, tenant=TENANT)
+    assert call("remove_plan", plan="gold")["plans"] == []
+    assert call("close_month", month="2020-01")["closed_at_ms"]
     call("patch_tenant", {"limits": {"ingestion_rate_mb": 9, "retention_period": None}}, tenant=TENANT)
     for name in ("get_usage", "get_own_usage"):
         assert call(name, by="day,service")["rows"]
     call("get_ring", format="json")
+    assert call("list_queries", tenant=TENANT)["unanswered"] == []
+    call("cancel_query", None, 404, id="0123456789abcdef")
     for name in ("list_deletes", "list_members", "list_changes", "repair_directory", "get_build_info", "get_tenant_limits", "get_compactor_status",
                  "get_shutdown", "prepare_downscale", "get_downscale", "cancel_downscale"):
         call(name)
@@ -170,7 +190,7 @@ def main() -> None:
         call = Api(url, token)
         call("put_tenant", {"title": "Acme"}, tenant=TENANT)
         push_versions(url, token)
-        for calls in (call_queries, call_methods, call_operators):
+        for calls in (call_queries, call_receivers, call_methods, call_operators):
             calls(call)
     typed = {name for name, (_, _, it) in OPERATIONS.items() if find_schema(it["responses"].get("200", {})) and not name.startswith(NOT_CALLED)}
     assert typed <= call.called, f"not called: {sorted(typed - call.called)}"

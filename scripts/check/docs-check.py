@@ -249,7 +249,7 @@ def run(path: pathlib.Path) -> tuple[str | int, str]:
             for name in ("docs", "scripts"):
                 (work / name).symlink_to(ROOT / name)
             return bash(with_server(script, is_empty=True), env | {"TZ": "UTC", "LC_ALL": "C.UTF-8"}, work)
-        return bash((with_operator if path.name == "tenants.md" else with_server)(script), env, work)
+        return bash((with_operator if path.name in ("tenants.md", "billing.md") else with_server)(script), env, work)
 
 
 def output_faults(path: pathlib.Path, output: str) -> list[str]:

@@ -44,7 +44,7 @@ tags:
     routes:
       POST /push.v1.PusherService/Push: {summary: "Stores pprof profiles with labels, from SDKs and Grafana Alloy"}
       POST /ingest: {id: ingest, summary: "Stores the file of a profiler. The answer is empty, or an [IngestResponse](#ingestresponse-type)", body: application/octet-stream,
-        parameters: {"name, from, until, now, sampleRate, spyName, format, aggregationType": "See [formats](ingest.md#parameters). Only `name` is required"}}
+        parameters: {"name, from, until, now, sampleRate, spyName, format, aggregationType, fileName": "See [formats](ingest.md#parameters). Only `name` is required"}}
       POST /pyroscope/ingest: {summary: "The same as `/ingest`", body: application/octet-stream}
       POST /v1development/profiles: {summary: "Stores OTLP profiles, as protobuf or JSON", body: application/json application/x-protobuf, returns: application/json}
       POST /otlp/v1development/profiles: {summary: "The same as `/v1development/profiles`", body: application/json application/x-protobuf, returns: application/json}
@@ -186,6 +186,9 @@ tags:
     routes:
       GET /api/v1/overview: {id: get_overview, summary: Returns the overview of a service, query: ReadingsParameters, only: [from, until], returns: Overview,
         parameters: {query: "A selector with `service_name=\"NAME\"`"}}
+      GET /api/v1/overview/changes: {id: rank_changes, summary: "Ranks [what has changed](alerts.md#what-the-answer-says) in a service", returns: ChangeRanking,
+        parameters: {query: "A selector with `service_name=\"NAME\"`", since: "When the trouble was noticed. Default: `until`, or else now",
+          until: "The end of the minutes that are compared, at most two hours after `since`. Default: 150 seconds after `since`, or now if that is earlier"}}
       GET /api/v1/overview/marks: {id: list_marks, summary: Lists the services that differ from usual, query: ReadingsParameters, only: [from, until], returns: MarkList,
         parameters: {query: A selector. All services by default}}
       GET /api/v1/traces: {id: find_trace, summary: Finds the samples of a request, query: ReadingsParameters, only: [from, until], returns: TraceReport,
@@ -198,6 +201,12 @@ tags:
 
       ```sh
       curl "$FLAMELAKE/api/v1/overview" --get --data-urlencode 'query={service_name="shop"}'
+      ```
+
+      `/api/v1/overview/changes` returns up to three changes of a service at any time, as an alert gets them.
+
+      ```sh
+      curl "$FLAMELAKE/api/v1/overview/changes" --get --data-urlencode 'query={service_name="shop"}' -d since=now-10m
       ```
 
       `/api/v1/overview/marks` lists the services that have a lead at the end of the range, each with its first one. If the range ends in the present, it returns what the last check for incidents has stored, which can be a minute old.
@@ -295,13 +304,17 @@ tags:
       for profiles without the start lines of functions, such as those of eBPF profilers.
   - name: Findings and releases
     routes:
-      GET /api/v1/findings: {id: list_findings, summary: Lists findings, query: FindingParameters, only: [state, kind, service, id, active_from, active_until, limit], returns: FindingList}
-      POST /api/v1/findings/refresh: {id: refresh_findings, summary: "Lists findings after it has [judged a range](findings.md#operate-the-checks). A querier runs one refresh per tenant at a time", query: FindingParameters, only: [state, kind, service, limit, from, until], returns: FindingList}
-      POST /api/v1/findings/dismiss: {id: dismiss_finding, summary: "[Hides](findings.md#dismiss-a-finding-or-a-service) a finding", query: FindingParameters, only: [id, duration, reason], returns: Finding}
+      GET /api/v1/findings: {id: list_findings, summary: Lists findings, query: FindingParameters, only: [state, kind, service, id, key, active_from, active_until, limit], returns: FindingList}
+      POST /api/v1/findings/refresh: {id: refresh_findings, summary: "Lists findings after it has [judged a range](findings.md#operate-the-checks). A querier runs one refresh per tenant at a time", query: FindingParameters, only: [state, kind, service, limit, from, until, incidents], returns: FindingList}
+      POST /api/v1/findings/dismiss: {id: dismiss_finding, summary: "[Hides](findings.md#dismiss-a-finding-or-a-service) a finding", query: FindingParameters, only: [id, duration, for_good, reason], returns: Finding}
       POST /api/v1/findings/restore: {id: restore_finding, summary: Shows a finding again, query: FindingParameters, only: [id], returns: Finding}
-      POST /api/v1/findings/dismiss-service: {id: dismiss_service, summary: "Hides the present and future findings of a service, and lists its dismissed ones", query: FindingParameters, only: [service, duration, reason], returns: FindingList}
-      POST /api/v1/findings/restore-service: {id: restore_service, summary: "Ends the dismissal of a service, and lists its open findings", query: FindingParameters, only: [service], returns: FindingList}
+      POST /api/v1/findings/dismiss-service: {id: dismiss_service, summary: "Hides the present and future findings of a service, and lists its dismissed ones", query: FindingParameters, only: [service, environment, duration, reason], returns: FindingList}
+      POST /api/v1/findings/restore-service: {id: restore_service, summary: "Ends the dismissal of a service, and lists its open findings", query: FindingParameters, only: [service, environment], returns: FindingList}
       POST /api/v1/findings/test-receivers: {id: test_receivers, summary: "Sends each [receiver](alerts.md) a test message, and returns their answers", returns: ReceiverTest}
+      GET /api/v1/findings/receivers: {id: list_own_receivers, summary: "Lists the tenant's [own receivers](alerts.md#set-your-own-receivers), without their URLs", returns: OwnReceiverList}
+      PUT /api/v1/findings/receivers/{name}: {id: set_own_receiver, summary: Creates or replaces an own receiver, body: OwnReceiverRequest, returns: OwnReceiverList}
+      DELETE /api/v1/findings/receivers/{name}: {id: remove_own_receiver, summary: Removes an own receiver, returns: OwnReceiverList}
+      POST /api/v1/findings/receivers/{name}/test: {id: test_receiver, summary: Sends one receiver a test message, returns: ReceiverTest}
       POST /api/v1/findings/alerts: {id: post_alerts, summary: "Takes your own alerts from a webhook, and [explains them](alerts.md#explain-your-own-alerts) in the chat", body: AlertGroup, returns: AlertReceipt}
       GET /api/v1/findings/explanation: {id: explain_alert, summary: Explains one alert by its labels, query: ExplanationParameters, returns: AlertExplanation}
       GET /api/v1/releases: {id: list_releases, summary: "Lists releases with their [verdicts](findings.md#regressions)", query: FindingParameters, only: [service, version, limit], returns: ReleaseList}
@@ -356,6 +369,7 @@ tags:
       POST /adhocprofiles.v1.AdHocProfileService/List: {summary: Lists the files}
       POST /adhocprofiles.v1.AdHocProfileService/Get: {summary: "Returns the flame graph of a file, with `notes` such as advice"}
       POST /adhocprofiles.v1.AdHocProfileService/Diff: {summary: Compares two files}
+      POST /adhocprofiles.v1.AdHocProfileService/Delete: {summary: Deletes a file}
       GET /api/v1/files/{id}: {id: download_file, summary: Returns a file as it was uploaded, returns: application/octet-stream}
     description: |
       `adhocprofiles.v1.AdHocProfileService` stores files of any [format](ingest.md#formats) that belong to no service. See its [limits](formats/documents.md#ad-hoc-profiles).
@@ -367,6 +381,7 @@ tags:
       curl "$FLAMELAKE/adhocprofiles.v1.AdHocProfileService/Get" --json "{\"id\": \"$id\"}"
       curl "$FLAMELAKE/api/v1/files/$id" --output same-file.pb.gz
       curl "$FLAMELAKE/adhocprofiles.v1.AdHocProfileService/Diff" --json "{\"leftId\": \"$id\", \"rightId\": \"$id\"}"
+      curl "$FLAMELAKE/adhocprofiles.v1.AdHocProfileService/Delete" --json "{\"id\": \"$id\"}"
       ```
   - name: Settings and recording rules
     routes:
@@ -451,23 +466,30 @@ tags:
     routes:
       GET /api/v1/admin/tenants: {id: list_tenants, summary: Lists all tenants, returns: TenantList}
       GET /api/v1/admin/tenants/{tenant}: {id: get_tenant, summary: Returns a tenant with its limits, returns: Tenant}
-      PUT /api/v1/admin/tenants/{tenant}: {id: put_tenant, summary: "Creates a tenant, or replaces its `title` and all its `limits`", query: PutParameters, body: TenantPatch, returns: Tenant}
-      PATCH /api/v1/admin/tenants/{tenant}: {id: patch_tenant, summary: "Changes a tenant's `title` or some `limits`", body: TenantPatch, returns: Tenant}
+      PUT /api/v1/admin/tenants/{tenant}: {id: put_tenant, summary: "Creates a tenant, or replaces its `title`, its `plan` and all its `limits`", query: PutParameters, body: TenantPatch, returns: Tenant}
+      PATCH /api/v1/admin/tenants/{tenant}: {id: patch_tenant, summary: "Changes a tenant's `title`, its `plan` or some `limits`", body: TenantPatch, returns: Tenant}
       DELETE /api/v1/admin/tenants/{tenant}: {id: remove_tenant, summary: Removes a tenant, query: AdminParameters, only: [grace], returns: Tenant}
       POST /api/v1/admin/tenants/{tenant}/suspend: {id: suspend_tenant, summary: Refuses a tenant's pushes and queries, returns: Tenant}
       POST /api/v1/admin/tenants/{tenant}/resume: {id: resume_tenant, summary: "Undoes a removal, or else ends a suspension", returns: Tenant}
       POST /api/v1/admin/tenants/{tenant}/recount: {id: recount_tenant, summary: Counts a tenant's profiles and bytes in the blocks, returns: application/json}
+      GET /api/v1/admin/plans: {id: list_plans, summary: Lists the plans, returns: PlanList}
+      PUT /api/v1/admin/plans/{plan}: {id: put_plan, summary: "Creates a plan, or replaces all its `limits`", query: PutParameters, body: PlanPatch, returns: Plan}
+      PATCH /api/v1/admin/plans/{plan}: {id: patch_plan, summary: "Changes some `limits` of a plan, and so of all its tenants", body: PlanPatch, returns: Plan}
+      DELETE /api/v1/admin/plans/{plan}: {id: remove_plan, summary: "Removes a plan that no tenant has, and lists the others", returns: PlanList}
       GET /api/v1/admin/tokens: {id: list_tokens, summary: Lists tokens, query: AdminParameters, only: [tenant], returns: TokenList}
       PUT /api/v1/admin/tokens/{name}: {id: create_token, summary: "Creates a token. For the same token again, it replaces the expiry", query: PutParameters, body: TokenRequest, returns: CreatedToken}
       DELETE /api/v1/admin/tokens/{name}: {id: revoke_token, summary: Revokes a token, query: RevokeParameters, returns: Token}
       GET /api/v1/admin/usage: {id: get_usage, summary: "Returns the usage of all tenants, in at most 400,000 rows", query: AdminParameters, only: [month, by, tenant], returns: UsageReport}
+      POST /api/v1/admin/usage/close: {id: close_month, summary: "Closes a month. Repeat it until the response has `closed_at_ms`", query: AdminParameters, only: [month], returns: MonthClosing}
       GET /api/v1/usage: {id: get_own_usage, summary: Returns a tenant's own usage and limits, query: AdminParameters, only: [month, by], returns: UsageReport}
       GET /api/v1/admin/refused: {id: list_refused_senders, summary: Lists refused senders, returns: SenderList}
+      GET /api/v1/admin/queries: {id: list_queries, summary: "Lists the running and the recently slow [queries](operations/queries.md)", query: QueryListParameters, returns: QueryList}
+      POST /api/v1/admin/queries/{id}/cancel: {id: cancel_query, summary: "Cancels a query, and returns it as it was before", returns: ListedQuery}
       GET /api/v1/admin/members: {id: list_members, summary: Lists the members with their versions and health, returns: RingReport}
-      GET /api/v1/admin/changes: {id: list_changes, summary: Lists the last 50 changes, query: AdminParameters, only: [before], returns: ChangeList}
+      GET /api/v1/admin/changes: {id: list_changes, summary: Lists the last 50 changes, query: AdminParameters, only: [before, tenant], returns: ChangeList}
       POST /api/v1/admin/repair: {id: repair_directory, summary: "[Repairs](runbooks/storage.md#flamelakedirectoryunreadable) the list of tenants and tokens", returns: Repair}
     description: |
-      The routes below `/api/v1/admin` are for operators, but the permission `admin` for some tenants is enough for their tokens. [Tenants and limits](operations/tenants.md) explains them.
+      The routes below `/api/v1/admin` are for operators, but the permission `admin` for some tenants is enough for their tokens, usage and changes. [Tenants and limits](operations/tenants.md) explains them.
 
       ```sh
       curl "$FLAMELAKE/api/v1/admin/tenants"
@@ -581,6 +603,7 @@ tags:
       GET / /explore /comparison /comparison-diff: {summary: Returns the web UI, returns: text/html}
       GET /ui /ui/{rest}: {summary: Redirects to the web UI, status: [3XX]}
       GET /admin: {summary: Returns the pages for operators, returns: text/html}
+      GET /admin/: {id: redirect_to_admin, summary: Redirects to the pages for operators, status: [3XX]}
       GET /icon.svg: {summary: Returns the icon, returns: image/svg+xml}
       GET /assets/{name}: {summary: Returns a script or style}
       GET /auth/login: {summary: Redirects to the provider, status: [3XX]}

@@ -21,6 +21,7 @@ use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header
 use crate::caller::LoopbackConnection;
 use crate::connection_limit::Requester;
 use crate::content_type::{ContentType, Protocol};
+use crate::query_caller::{QUERY_CALLER_HEADER, write_query_caller};
 use crate::{CallerAddress, HttpError, connect};
 
 /// Gives the authentication code the facts that it needs about a request: whether it has a route, and where it comes from. They are read
@@ -58,7 +59,7 @@ impl RequestTransportInfo for RoutedRequest<'_> {
 #[derive(Clone, Debug)]
 pub struct AdminCaller(pub String);
 
-/// The name of the person or the token that changes a tenant's settings, if it has one. It is stored in the request's extensions.
+/// The name of the person or the token that changes a tenant's settings or deletes its data, if it has one. It is stored in the request's extensions.
 #[derive(Clone, Debug)]
 pub struct CallerName(pub String);
 
@@ -100,7 +101,7 @@ pub(crate) async fn check<F: Future<Output = Response<Body>>>(
         visible_tenants,
         own_tenants,
         lives,
-        push_permit,
+        tenant_permit,
         pattern,
         missing_tenant_error,
         ..
@@ -121,7 +122,7 @@ pub(crate) async fn check<F: Future<Output = Response<Body>>>(
         }
     };
     request.extensions_mut().insert(visible_tenants);
-    if let Some(permit) = push_permit {
+    if let Some(permit) = tenant_permit {
         request.extensions_mut().insert(permit);
     }
     request.extensions_mut().insert(match access {
@@ -140,6 +141,16 @@ pub(crate) async fn check<F: Future<Output = Response<Body>>>(
     }
     if let (RequiredAccess::Needs(AccessRight::WriteSettings), Some(name)) = (access, caller_name.as_deref()) {
         request.extensions_mut().insert(CallerName(name.to_owned()));
+    }
+    request.headers_mut().remove(QUERY_CALLER_HEADER);
+    if access == RequiredAccess::Needs(AccessRight::Query) {
+        let address = RoutedRequest(&request).address();
+        let name = caller_name.as_deref().map(|name| add_token_id(guard, name, request.headers()));
+        write_query_caller(request.headers_mut(), name.as_deref(), &address);
+    }
+    if let (RequiredAccess::Needs(AccessRight::Delete), Some(name)) = (access, caller_name.as_deref()) {
+        let name = add_token_id(guard, name, request.headers());
+        request.extensions_mut().insert(CallerName(name));
     }
     let change = audit::Change::from_request(access, &request, caller_name.as_deref(), tenants.as_ref());
     let change = change.map(|change| change.with_token_of(guard, &request));
@@ -163,6 +174,12 @@ pub(crate) async fn check<F: Future<Output = Response<Body>>>(
         change.log(&response);
     }
     response
+}
+
+/// Adds the token's id to a caller's name, because a customer can give a token the name of the operator's.
+fn add_token_id(guard: &AccessGuard, name: &str, headers: &HeaderMap) -> String {
+    let (_, id) = guard.find_token_source_and_id(headers);
+    if id.is_empty() { name.to_owned() } else { format!("{name} (token {id})") }
 }
 
 /// Runs the handler, and aborts it with an error if one of the request's tenants is removed in the meantime.

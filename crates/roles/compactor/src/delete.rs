@@ -50,9 +50,8 @@ impl Compactor {
         }
         let id = Ulid::from_parts(u64::try_from(self.now_ms()).unwrap_or(0), self.deps.clock.random());
         let folder = DeleteFolder::new(&self.deps.bucket, tenant, id);
-        folder
-            .put_new(&StoredDeleteRequest::new(id, self.now_ms(), request.selector.clone(), &request.predicate))
-            .await?;
+        let DeleteRequest { by, selector, predicate } = request.clone();
+        folder.put_new(&StoredDeleteRequest::new(id, self.now_ms(), by, selector, &predicate)).await?;
         self.metrics.deletes_total.with_label_values(&["accepted"]).inc();
         info!(%tenant, delete = %id, selector = request.selector, "delete accepted");
         // The delete request is durable from here on. Failures of the next two steps are only logged, because a later round of the

@@ -52,6 +52,19 @@ impl Compactor {
         Ok(known)
     }
 
+    /// Updates the summaries of tenants with a size limit from the cache. The admin service loads the catalog of a tenant that is near its
+    /// limit, and the limit must not wait for the next round, which a long merge can delay.
+    fn record_newer_cached_states(&self) {
+        for (tenant, _) in self.schedule.sizes() {
+            if self.deps.limits.for_tenant(&tenant).max_stored_bytes.0 > 0
+                && let Some(cached) = self.deps.catalog.peek_cached_state(&tenant)
+                && self.schedule.facts(&tenant).is_some_and(|known| known.version < cached.version)
+            {
+                self.record_state(&tenant, &cached);
+            }
+        }
+    }
+
     /// Returns a catalog state whose version is at least `version`, from the cache if possible.
     pub(crate) async fn state_at_least(
         &self,
@@ -78,6 +91,9 @@ impl Compactor {
 impl ClusterBroadcastHandler for Compactor {
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
         let only_limited = decode_cluster_message_from_json::<bool>(request)?;
+        if only_limited {
+            self.record_newer_cached_states();
+        }
         let mut sizes = self.schedule.sizes();
         sizes.retain(|(tenant, _)| {
             (!only_limited || self.deps.limits.for_tenant(tenant).max_stored_bytes.0 > 0)

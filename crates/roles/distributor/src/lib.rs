@@ -18,6 +18,7 @@ mod file;
 mod batch;
 mod split;
 mod push;
+mod quota;
 mod report;
 mod route;
 mod shard_rates;

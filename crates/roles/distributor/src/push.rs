@@ -1,8 +1,8 @@
 //! Handles a push: prepares every profile, sends the valid ones to the ingester, and reports the failures.
 //!
 //! A push can succeed in part (docs/compatibility/ingest.md#order-of-the-steps). Every profile is tried, and valid ones are stored even if
-//! the call fails. Only the limits on the rate, the request size, the bytes in flight and the tenant's stored bytes refuse a request as a
-//! whole.
+//! the call fails. Only the limits on the rate, the request size, the bytes in flight, the tenant's stored bytes and its quota refuse a
+//! request as a whole.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ const BYTES_PER_TIMEOUT: usize = 4 << 20;
 
 /// Returns the service name of the request's first profile. `/api/v1/discarded` lists the whole request under this service if it exceeds
 /// the limit on stored bytes or on bytes in flight.
-fn service_of(jobs: &[ProfileJob]) -> &str {
+pub(crate) fn service_of(jobs: &[ProfileJob]) -> &str {
     jobs.first().map_or("", |job| refusals::service_name(&job.labels))
 }
 
@@ -106,9 +106,11 @@ impl Distributor {
             return Err(StatusError::from_error_with_code(&PushError::NoProfiles).into());
         }
         self.check_stored_bytes(tenant, &limits, &jobs)?;
+        self.check_quota(tenant, &limits, &jobs)?;
         let services: Vec<_> = jobs.iter().map(|job| refusals::service_name(&job.labels).to_owned()).collect();
         let mut request = Request::new(tenant.clone(), sender, &limits, &self.default_rules);
         request.recording_span = recording_span;
+        request.stores_sizes = self.usage_meter().stores_sizes();
         // The rate limit admits or refuses a request as a whole, before all its profiles are decompressed. So it needs an estimate of the
         // request's size. A request with a single profile needs no estimate, because its exact size is known before the check.
         request.rate_bytes =
@@ -139,7 +141,7 @@ impl Distributor {
         };
         let sent = SentProfiles::new(self, tenant, services.into_iter().zip(&prepared).map(describe).collect());
         let mut outcomes = self.store(tenant, prepared).await;
-        sent.count(&mut outcomes);
+        sent.count(&mut outcomes, request.stores_sizes);
         let rate_wait = request.rate_decision.get().and_then(|decision| decision.err());
         // Build the report only for the profiles that the client sent. The decoder may have appended empty profiles that represent idle
         // processes. Those have no entry in `names`, so `zip` drops their outcomes.

@@ -67,6 +67,8 @@ pub(crate) struct Request {
     /// of the request. Otherwise the first profiles of a large request would use up the allowance at each retry, and the later ones would
     /// never be stored.
     pub(crate) rate_decision: OnceLock<Result<(), Duration>>,
+    /// Whether each profile is stored with its size, which requires storage format 4.
+    pub(crate) stores_sizes: bool,
     /// The number of profiles decompressed so far.
     profiles: AtomicU64,
     /// The uncompressed bytes of the profiles decompressed so far.
@@ -88,6 +90,7 @@ impl Request {
             recording_span: Duration::ZERO,
             rate_bytes: None,
             rate_decision: OnceLock::new(),
+            stores_sizes: false,
             profiles,
             bytes,
         }

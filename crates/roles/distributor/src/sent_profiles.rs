@@ -32,7 +32,7 @@ impl<'a> SentProfiles<'a> {
     }
 
     /// Counts each profile as accepted or failed. Clears the error of a profile without samples, because nothing is lost with it.
-    pub(crate) fn count(mut self, outcomes: &mut [Outcome]) {
+    pub(crate) fn count(mut self, outcomes: &mut [Outcome], stores_sizes: bool) {
         let now_ms = self.distributor.clock.unix_nanos() / 1_000_000;
         for (sent, outcome) in std::mem::take(&mut self.profiles).into_iter().zip(outcomes) {
             let Some((service, cost)) = sent else { continue };
@@ -42,6 +42,7 @@ impl<'a> SentProfiles<'a> {
                     self.distributor.usage_meter().record_usage(now_ms, self.tenant, &service, |work| {
                         work.profiles += 1;
                         work.bytes += cost.bytes;
+                        work.countable_bytes += if stores_sizes { cost.bytes } else { 0 };
                     });
                 }
                 Err(_) if cost.samples == 0 => *outcome = Ok(()),

@@ -20,6 +20,7 @@ const PATHS: &[(&str, RequiredAccess)] = &[
     ("/ui", RequiredAccess::Open),
     ("/ui/", RequiredAccess::Open),
     ("/admin", RequiredAccess::Open),
+    ("/admin/", RequiredAccess::Open),
     ("/icon.svg", RequiredAccess::Open),
     ("/assets/", RequiredAccess::Open),
     // Datadog's libraries send no token to these routes. The request bodies are discarded.
@@ -47,11 +48,13 @@ const PATHS: &[(&str, RequiredAccess)] = &[
     // A refresh stores findings and can call the webhook, so it is not only a query.
     ("/api/v1/findings/", WRITE_SETTINGS),
     ("/api/v1/findings/explanation", QUERY),
+    ("/api/v1/findings/receivers", QUERY),
     ("/api/v1/functions", QUERY),
     ("/api/v1/functions/", QUERY),
     ("/api/v1/pgo/", QUERY),
     ("/api/v1/pprof", QUERY),
     ("/api/v1/overview", QUERY),
+    ("/api/v1/overview/changes", QUERY),
     ("/api/v1/overview/marks", QUERY),
     ("/api/v1/times", QUERY),
     ("/api/v1/traces", QUERY),
@@ -62,6 +65,8 @@ const PATHS: &[(&str, RequiredAccess)] = &[
     ("/api/v1/tenant_limits", RequiredAccess::Account),
     ("/api/v1/usage", RequiredAccess::Account),
     ("/api/v1/admin/", RequiredAccess::Operator),
+    ("/api/v1/admin/changes", RequiredAccess::TenantAdmin),
+    ("/api/v1/admin/usage", RequiredAccess::TenantAdmin),
     ("/api/v1/admin/tokens", RequiredAccess::TenantAdmin),
     ("/api/v1/admin/tokens/", RequiredAccess::TenantAdmin),
     ("/mcp", QUERY),
@@ -83,6 +88,7 @@ const PATHS: &[(&str, RequiredAccess)] = &[
     ("/api/v1/costs", QUERY),
     ("/api/v1/discarded", QUERY),
     ("/adhocprofiles.v1.AdHocProfileService/", QUERY),
+    ("/adhocprofiles.v1.AdHocProfileService/Delete", WRITE_SETTINGS),
     ("/adhocprofiles.v1.AdHocProfileService/Upload", WRITE_SETTINGS),
     ("/debuginfo.v1alpha1.DebuginfoService/ListDebuginfo", QUERY),
     ("/prometheus/", QUERY),
@@ -187,7 +193,10 @@ mod tests {
         assert_eq!(of(RequiredAccess::Open), Vec::<&str>::new());
         assert_eq!(of(ADMIN), ["GetConfig", "GetDiffConfig", "GetDefaultConfig"]);
         assert_eq!(of(DELETE), ["DeleteDebuginfo"]);
-        assert_eq!(of(WRITE_SETTINGS), ["Upload", "Set", "Delete", "UpsertRecordingRule", "DeleteRecordingRule"]);
+        assert_eq!(
+            of(WRITE_SETTINGS),
+            ["Upload", "Delete", "Set", "Delete", "UpsertRecordingRule", "DeleteRecordingRule"]
+        );
         assert_eq!(of(PUSH), ["ShouldInitiateUpload", "UploadFinished", "Push"]);
     }
 

@@ -23,6 +23,7 @@ Send profiles
   debuginfo     Upload debug symbols or JavaScript source maps
 Explore profiles
   overview      Summarise a service and its problems
+  changes       Rank what has changed in a service at the time of an alert
   top           Show the functions that cost most: flamelake top shop
   watch         Show the functions that cost most, refreshed continuously
   flamegraph    Show a flame graph as text
@@ -35,6 +36,7 @@ Explore profiles
 Compare
   diff          Show the functions that cost more or less than before
   findings      List or dismiss incidents, regressions, leaks and other findings
+  receivers     Set the chats and Alertmanagers that get the findings
   release       Show whether a release costs more than the version before it
   gate          Fail a CI job if the new build is slower
 Operate
@@ -67,10 +69,11 @@ You can write every key as a flag, with one or two dashes, or in the YAML file, 
 type AdminCommand = [&'static str; 3];
 
 /// The admin commands that send requests to a server. Each has a help of its own in `flamelake_cli`.
-const ADMIN_COMMANDS_WITH_SERVER: [AdminCommand; 8] = [
+const ADMIN_COMMANDS_WITH_SERVER: [AdminCommand; 9] = [
     ["tenants", "…", "Create, list, suspend and remove tenants, and set their limits"],
+    ["plans", "…", "Create, list and change plans, which are named sets of limits"],
     ["tokens", "…", "Create, list and revoke tokens"],
-    ["usage", "[--month M]", "Show what each tenant has used"],
+    ["usage", "[--month M]", "Show what each tenant has used, or close a month"],
     ["refused", "", "Show who was refused for their token or tenant"],
     ["changes", "", "Show who has changed tenants, limits and tokens"],
     ["repair", "", "Store the tenants and tokens again after a loss in the bucket"],

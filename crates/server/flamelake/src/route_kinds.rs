@@ -6,6 +6,7 @@ use flamelake_rpc::RouteKind;
 const INSTANT: &[&str] = &[
     "/",
     "/admin",
+    "/admin/",
     "/assets/{*name}",
     "/comparison",
     "/comparison-diff",
@@ -32,6 +33,7 @@ const QUERIES: &[&str] = &[
     "/api/v1/functions",
     "/api/v1/functions/series",
     "/api/v1/overview",
+    "/api/v1/overview/changes",
     "/api/v1/overview/marks",
     "/api/v1/pgo/go",
     "/api/v1/pprof",
@@ -60,6 +62,7 @@ const LONG_PREFIXES: &[&str] = &[
     "/adhocprofiles.v1.AdHocProfileService/Upload",
     "/api/v1/admin/repair",
     "/api/v1/admin/tenants/{tenant}/recount",
+    "/api/v1/admin/usage/close",
     "/api/v1/delete",
     "/api/v1/findings/refresh",
     "/debug/pprof/profile",

@@ -10,6 +10,8 @@ use futures::future::join_all;
 use crate::records::Change;
 
 const FORMAT: u32 = 1;
+/// The format of a change that has plans. An earlier release must refuse it, because it would ignore the retention of a plan.
+const FORMAT_WITH_PLANS: u32 = 2;
 const FOLDER: &str = "admin/changes/";
 /// The key of the version marker, an object that holds a recent version number of the directory of tenants and tokens. It is stored outside
 /// `admin/`, so that a starting process notices if that whole folder was lost.
@@ -47,7 +49,7 @@ pub(crate) async fn read(bucket: &Bucket, version: u64) -> Result<Change, Status
     };
     match serde_json::from_slice::<Change>(&bytes) {
         _ if !has_valid_json_checksum(&bytes) => Err(damaged("is damaged")),
-        Ok(change) if (change.format, change.version) == (FORMAT, version) => Ok(change),
+        Ok(change) if (FORMAT..=FORMAT_WITH_PLANS).contains(&change.format) && change.version == version => Ok(change),
         _ => Err(damaged("has a format that this release does not support")),
     }
 }
@@ -95,7 +97,7 @@ pub(crate) async fn read_after(bucket: &Bucket, known: Option<u64>) -> Result<Ne
 
 /// Stores a change under its version number. Returns `false` if another writer has already used that number.
 pub(crate) async fn append(bucket: &Bucket, change: &mut Change) -> Result<bool, StatusError> {
-    change.format = FORMAT;
+    change.format = if change.records.has_plans() { FORMAT_WITH_PLANS } else { FORMAT };
     bucket
         .put_if_absent(&key(change.version), add_checksum_to_json(&encode_cluster_message_as_json(change)).into())
         .await

@@ -72,7 +72,7 @@ impl TenantsAndTokensSnapshot {
 
     /// Whether both copies have the same tenants and tokens. Their versions are ignored.
     pub fn has_same_tenants_and_tokens(&self, other: &Self) -> bool {
-        (&self.records.tenants, &self.records.tokens) == (&other.records.tenants, &other.records.tokens)
+        self.records == other.records
     }
 
     /// Whether `change_object_key` names a stored change to the tenants and tokens that is newer than this copy.

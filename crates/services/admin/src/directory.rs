@@ -232,10 +232,15 @@ impl TenantDirectory {
                 // The deletion begins once the objects have been counted.
                 let is_counted = record.removal.as_ref().is_some_and(|removal| removal.objects.is_some());
                 self.limits.lives().set_being_erased(&tenant, record.state == TenantState::Erasing && is_counted);
-                self.limits.set_overrides_from_admin_api(&name, &record.limits);
+                self.limits.set_overrides_from_admin_api(&name, &record.combine_limits());
             }
             state.records.tenants.insert(name, record);
         }
+        if is_snapshot {
+            state.records.plans.clear();
+        }
+        state.records.plans.extend(records.plans);
+        state.records.plans.retain(|_, plan| plan.is_some());
         if changes_receipts {
             state.lost_tenants = index_lost_tenants(&state.records);
         }
@@ -361,7 +366,9 @@ impl TenantDirectory {
 fn overlay(mut all: Records, changed: Records) -> Records {
     all.tenants.extend(changed.tenants);
     all.tokens.extend(changed.tokens);
-    // A snapshot removes a token by leaving it out.
+    all.plans.extend(changed.plans);
+    // A snapshot removes a token or a plan by leaving it out.
+    all.plans.retain(|_, plan| plan.is_some());
     all.tokens.retain(|_, token| token.is_some());
     all
 }
@@ -373,12 +380,14 @@ fn draft(
     decide: &dyn Fn(&State) -> Result<Records, StatusError>,
 ) -> Result<Option<Change>, StatusError> {
     let mut records = decide(state)?;
-    let Records { tenants, tokens } = &state.records;
+    let Records { tenants, tokens, plans } = &state.records;
     records.tenants.retain(|name, record| tenants.get(name) != Some(record));
     records.tokens.retain(|name, record| tokens.get(name).unwrap_or(&None) != record);
-    if records.tenants.is_empty() && records.tokens.is_empty() {
+    records.plans.retain(|name, plan| plans.get(name).unwrap_or(&None) != plan);
+    if records == Records::default() {
         return Ok(None);
     }
+    let audiences = records.list_audiences(&state.records);
     // If a new tenant takes the name of an erased one, move the erased tenant's record to a key such as `acme@0`. It remains there as proof
     // of the erasure.
     let receipts: Vec<_> = records
@@ -395,14 +404,19 @@ fn draft(
     records.tenants.extend(receipts);
     let is_snapshot = state.since_snapshot >= SNAPSHOT_EVERY.max((tenants.len() + tokens.len()) / RECORDS_PER_CHANGE);
     let records = if is_snapshot { overlay(state.records.clone(), records) } else { records };
-    Ok(Some(Change { version: state.version.unwrap_or(0) + 1, is_snapshot, records, ..Change::default() }))
+    Ok(Some(Change { version: state.version.unwrap_or(0) + 1, audiences, is_snapshot, records, ..Change::default() }))
 }
 
 impl TenantAndTokenDirectory for TenantDirectory {
     fn find_token(&self, sha256: &str) -> Option<StoredToken> {
         let state = self.state.read();
         if let Err(error) = state.check() {
-            return Some(StoredToken { name: Arc::default(), grant: Err(error), author: TokenCreatorKind::Unknown });
+            return Some(StoredToken {
+                name: Arc::default(),
+                grant: Err(error),
+                tenants: None,
+                author: TokenCreatorKind::Unknown,
+            });
         }
         let (key, token) = state.find_by_hash(sha256)?;
         let refuse = |why: &str| {
@@ -416,7 +430,8 @@ impl TenantAndTokenDirectory for TenantDirectory {
             Some(at_ms) if at_ms <= self.now_ms() => refuse("has expired"),
             _ => parse_grant(&token.tenants, &token.rights),
         };
-        Some(StoredToken { name: name_of(key).into(), grant, author: author_of(key, token) })
+        let tenants = parse_grant(&token.tenants, &token.rights).ok().map(|grant| grant.tenants);
+        Some(StoredToken { name: name_of(key).into(), grant, tenants, author: author_of(key, token) })
     }
 
     fn check_tenant(&self, tenant: &TenantId, right: AccessRight) -> Result<(), StatusError> {

@@ -6,29 +6,27 @@ use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, Path, Query, State};
 use axum::routing::{get, post, put};
 use axum::{Extension, Json, Router};
-use flamelake_config::parse_duration;
+use flamelake_config::{LimitsSource as _, parse_duration};
 use flamelake_model::{ErrorCode, NamePattern, StatusError, TenantId, TenantSelector};
 use flamelake_rpc::{AdminCaller, HttpError, ManageableTenants, TenancyMode};
 use flamelake_wire::admin::{
-    AccessDenialReport, AccessTokenDetails, AdminAuditEntry, AdminChangeList, AdminQueryParameters,
-    AdminRepairResponse, CreatedToken, PutTenantOrTokenParameters, RevokeTokenParameters, TenantDetails, TenantList,
-    TenantState, TokenList, UsageReport,
+    AccessDenialReport, AccessTokenDetails, AdminChangeList, AdminQueryParameters, AdminRepairResponse, CreatedToken,
+    PutTenantOrTokenParameters, RevokeTokenParameters, TenantDetails, TenantList, TenantState, TokenList, UsageReport,
 };
+use flamelake_wire::billing::{MonthClosing, Plan, PlanList, Quota};
 use flamelake_wire::cluster::RingReport;
-use futures::future::join_all;
 use http::{HeaderMap, Method};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::changes;
 use crate::members::MemberRequest;
+use crate::plans::parse_plan_name;
 use crate::service::AdminService;
 use crate::tenants::PutMode;
 use crate::tokens::Caller;
 use crate::usage::{Grouping, Month, ReportAudience, ReportedTenants, add_up_tenants};
 
 const BODY_BYTES_MAX: usize = 256 << 10;
-const CHANGES_PER_PAGE: u64 = 50;
 
 type Service = State<Arc<AdminService>>;
 type Answer<T> = Result<Json<T>, HttpError>;
@@ -50,7 +48,10 @@ impl AdminService {
             .route("/api/v1/admin/tenants/{tenant}/recount", post(recount))
             .route("/api/v1/admin/tokens", get(list_tokens))
             .route("/api/v1/admin/tokens/{name}", put(create_token).delete(revoke_token))
+            .route("/api/v1/admin/plans", get(list_plans))
+            .route("/api/v1/admin/plans/{plan}", put(put_plan).patch(put_plan).delete(remove_plan))
             .route("/api/v1/admin/usage", get(usage))
+            .route("/api/v1/admin/usage/close", post(close_month))
             .route("/api/v1/admin/refused", get(refused))
             .route("/api/v1/admin/members", get(members))
             .route("/api/v1/admin/changes", get(list_changes))
@@ -109,13 +110,41 @@ async fn put_tenant(
     body: Bytes,
 ) -> Answer<TenantDetails> {
     let tenant = if method == Method::PUT { parse_tenant(&name)? } else { find_tenant(&admin, &name).await? };
-    let writing = match method {
+    admin.put_tenant(&by.0, &tenant, parse_body(&body)?, to_put_mode(&method, &params)).await?;
+    show_tenant(admin, name).await
+}
+
+fn to_put_mode(method: &Method, params: &PutTenantOrTokenParameters) -> PutMode {
+    match *method {
         Method::PUT if params.keep => PutMode::Create,
         Method::PUT => PutMode::Replace,
         _ => PutMode::Patch,
-    };
-    admin.put_tenant(&by.0, &tenant, parse_body(&body)?, writing).await?;
-    show_tenant(admin, name).await
+    }
+}
+
+async fn list_plans(State(admin): Service) -> Answer<PlanList> {
+    Ok(Json(PlanList { plans: admin.list_plans()? }))
+}
+
+async fn put_plan(
+    State(admin): Service,
+    Path(name): Path<String>,
+    Extension(by): Extension<AdminCaller>,
+    method: Method,
+    Query(params): Query<PutTenantOrTokenParameters>,
+    body: Bytes,
+) -> Answer<Plan> {
+    let writing = to_put_mode(&method, &params);
+    Ok(Json(admin.put_plan(&by.0, &parse_plan_name(&name)?, parse_body(&body)?, writing).await?))
+}
+
+async fn remove_plan(
+    admin: Service,
+    Path(name): Path<String>,
+    Extension(by): Extension<AdminCaller>,
+) -> Answer<PlanList> {
+    admin.remove_plan(&by.0, &parse_plan_name(&name)?).await?;
+    list_plans(admin).await
 }
 
 async fn set_suspended<const IS_SUSPENDED: bool>(
@@ -178,7 +207,27 @@ async fn revoke_token(
     Ok(Json(admin.revoke_token(caller, &name, params.tenants.as_deref()).await?))
 }
 
-async fn usage(State(admin): Service, Query(params): Query<AdminQueryParameters>) -> Answer<UsageReport> {
+/// Returns the tenants that a request of the audit trail or of a customer's usage is about. `None` stands for all tenants.
+fn choose_tenants(own: &ManageableTenants, named: Option<&str>) -> Result<Option<Vec<TenantId>>, StatusError> {
+    match (own, named.map(parse_tenant).transpose()?) {
+        (ManageableTenants::Only(own), None) => Ok(Some(own.clone())),
+        (ManageableTenants::Only(own), Some(named)) if !own.contains(&named) => Err(StatusError::new(
+            ErrorCode::PermissionDenied,
+            "your token has the permission `admin` only for other tenants",
+        )),
+        (_, named) => Ok(named.map(|tenant| vec![tenant])),
+    }
+}
+
+async fn usage(
+    State(admin): Service,
+    Extension(own): Extension<ManageableTenants>,
+    Query(params): Query<AdminQueryParameters>,
+) -> Answer<UsageReport> {
+    if matches!(own, ManageableTenants::Only(_)) {
+        let tenants = choose_tenants(&own, params.tenant.as_deref())?.unwrap_or_default();
+        return report(&admin, ReportedTenants::Named(&tenants), ReportAudience::Tenant, &params).await;
+    }
     let reader = ReportAudience::Operator;
     let selector = params.tenant.as_deref().map(TenantSelector::parse).transpose();
     match selector.map_err(|error| StatusError::invalid_argument(error.to_string()))? {
@@ -204,38 +253,57 @@ async fn report(
     reader: ReportAudience,
     params: &AdminQueryParameters,
 ) -> Answer<UsageReport> {
-    let month = match &*params.month.to_ascii_lowercase() {
-        "" | "this" => Month::from_day(admin.today()),
-        "last" => Month::from_day(admin.today()).previous(),
-        text => Month::parse(text).ok_or_else(|| {
-            StatusError::invalid_argument("parameter `month` must be a month such as `2026-12`, or `this` or `last`")
-        })?,
-    };
+    let month = parse_month(admin, &params.month)?;
     let by = params.by.to_ascii_lowercase();
     if !by.split(',').all(|word| ["", "tenant", "day", "service"].contains(&word.trim())) {
         return Err(StatusError::invalid_argument("parameter `by` must be `day`, `service` or `day,service`").into());
     }
     let grouping = Grouping { by_day: by.contains("day"), by_service: by.contains("service") };
-    let rows = admin.report_usage(month, tenants, reader, grouping).await?;
-    let limits = tenants.only().map(|tenant| admin.show_limits(tenant));
-    Ok(Json(UsageReport { month: month.to_string(), rows, limits }))
+    let mut usage = admin.report_usage(month, tenants, reader, grouping).await?;
+    usage.may_recount = reader == ReportAudience::Operator;
+    if let Some(tenant) = tenants.only() {
+        let directory = &admin.deps.directory;
+        usage.limits = Some(admin.show_limits(tenant));
+        usage.plan = directory.find_tenant(tenant).and_then(|record| record.plan).map(|plan| plan.name);
+        if month == Month::from_day(admin.today()) {
+            let used_bytes = usage.rows.iter().filter(|row| !row.is_earlier_life).map(|row| row.work.bytes).sum();
+            usage.quota =
+                Quota::new(used_bytes, directory.limits.for_tenant(tenant).monthly_quota_bytes.0, month.end_ms());
+        }
+    }
+    Ok(Json(usage))
 }
 
-async fn list_changes(State(admin): Service, Query(params): Query<AdminQueryParameters>) -> Answer<AdminChangeList> {
-    let end = (admin.deps.directory.version().unwrap_or(0) + 1).min(params.before.unwrap_or(u64::MAX));
-    let versions = (end.saturating_sub(CHANGES_PER_PAGE).max(1)..end).rev();
-    let mut listed = Vec::new();
-    for (version, read) in
-        versions.clone().zip(join_all(versions.map(|version| changes::read(&admin.bucket, version))).await)
-    {
-        let (at_ms, by, action) = match read {
-            Ok(change) => (Some(change.at_ms), Some(change.by), change.action),
-            Err(error) if error.code == ErrorCode::DataLoss => (None, None, error.message),
-            Err(error) => return Err(error.into()),
-        };
-        listed.push(AdminAuditEntry { version, at_ms, by, action });
+fn parse_month(admin: &AdminService, text: &str) -> Result<Month, StatusError> {
+    match &*text.to_ascii_lowercase() {
+        "" | "this" => Ok(Month::from_day(admin.today())),
+        "last" => Ok(Month::from_day(admin.today()).previous()),
+        text => Month::parse(text).ok_or_else(|| {
+            StatusError::invalid_argument("parameter `month` must be a month such as `2026-12`, or `this` or `last`")
+        }),
     }
-    Ok(Json(AdminChangeList { changes: listed }))
+}
+
+async fn close_month(
+    State(admin): Service,
+    Extension(by): Extension<AdminCaller>,
+    Query(params): Query<AdminQueryParameters>,
+) -> Answer<MonthClosing> {
+    if params.tenant.is_some() {
+        return Err(
+            StatusError::invalid_argument("a month is closed for all tenants at once: do not name a tenant").into()
+        );
+    }
+    Ok(Json(admin.close_month(&by.0, parse_month(&admin, &params.month)?).await?))
+}
+
+async fn list_changes(
+    State(admin): Service,
+    Extension(own): Extension<ManageableTenants>,
+    Query(params): Query<AdminQueryParameters>,
+) -> Answer<AdminChangeList> {
+    let only = choose_tenants(&own, params.tenant.as_deref())?;
+    Ok(Json(admin.list_changes(&own, only.as_deref(), params.before).await?))
 }
 
 async fn repair(State(admin): Service, Extension(by): Extension<AdminCaller>) -> Answer<AdminRepairResponse> {

@@ -6,8 +6,9 @@ use async_trait::async_trait;
 use flamelake_api::roles::broadcast::{
     ClusterBroadcastHandler, ClusterBroadcastTopic, decode_cluster_message_from_json, encode_cluster_message_as_json,
 };
-use flamelake_config::LimitsSource as _;
-use flamelake_model::{StatusError, TenantId};
+use flamelake_api::roles::meter::MonthlyBytes;
+use flamelake_config::{Limits, LimitsSource as _};
+use flamelake_model::{StatusError, TenantId, TenantLife};
 use flamelake_telemetry::BuildInfo;
 use flamelake_wire::admin::{AccessDenialTally, TenantState};
 use flamelake_wire::cluster::{ClusterMemberHealth, RingReport};
@@ -15,6 +16,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::access_tracker::AccessTracker;
+use crate::accounts::needs_account;
 use crate::changes::to_status;
 use crate::directory::State;
 use crate::records::{Change, Records};
@@ -38,6 +40,10 @@ pub(crate) enum MemberRequest {
     UnflushedTenants,
     /// Requests the lines of the member's tokens file that apply to a tenant.
     TokenLines(String),
+    /// Requests the bytes that the member has received for each tenant with a quota or a storage limit.
+    ReceivedBytes,
+    /// Requests how much of their quotas the tenants of the member's compactor have used.
+    MonthlyBytes,
 }
 
 #[async_trait]
@@ -52,6 +58,10 @@ impl ClusterBroadcastHandler for AdminService {
             }
             MemberRequest::Meters(tenant) => {
                 encode_cluster_message_as_json(&(&self.run_id, self.read_own_meters(tenant.as_deref())))
+            }
+            MemberRequest::ReceivedBytes => encode_cluster_message_as_json(&(&self.run_id, self.list_received_bytes())),
+            MemberRequest::MonthlyBytes => {
+                encode_cluster_message_as_json(&self.accounts.list_monthly_bytes(self.now_ms()))
             }
             MemberRequest::TokenUses => encode_cluster_message_as_json(&directory.access_tracker.lock().list_uses()),
             MemberRequest::RefusedSenders => {
@@ -182,6 +192,33 @@ impl AdminService {
             .broadcast::<BTreeMap<String, u64>>(ClusterBroadcastTopic::StoredBytes, &only_limited)
             .await;
         answers.into_iter().flat_map(|answer| answer.result.unwrap_or_default()).collect()
+    }
+
+    /// Returns how much of its quota each tenant has used, as far as compactors know it.
+    pub(crate) async fn read_monthly_bytes(&self) -> BTreeMap<TenantLife, MonthlyBytes> {
+        if !self.has_any_tenant(|limits| limits.monthly_quota_bytes.0 > 0) {
+            return BTreeMap::new();
+        }
+        let answers = self.query_members::<BTreeMap<String, MonthlyBytes>>(MemberRequest::MonthlyBytes).await;
+        answers.into_iter().flatten().filter_map(|(life, used)| Some((TenantLife::parse(&life)?, used))).collect()
+    }
+
+    /// Whether the limits of any tenant, including a future one, can fulfil the condition.
+    pub(crate) fn has_any_tenant(&self, condition: fn(&Limits) -> bool) -> bool {
+        let limits = &self.deps.directory.limits;
+        limits.limits_of_unlisted_tenants().iter().any(|shared| condition(shared))
+            || limits.overrides().values().any(|own| condition(own))
+    }
+
+    fn list_received_bytes(&self) -> Vec<(String, i64, u64)> {
+        let is_limited = |life: TenantLife| needs_account(&self.deps.directory.limits.for_tenant(&life.tenant));
+        let mut sums = BTreeMap::<_, u64>::new();
+        for (life, day, bytes) in self.deps.meters.iter().flat_map(|meter| meter.list_received_bytes()) {
+            if TenantLife::parse(&life).is_some_and(is_limited) {
+                *sums.entry((life, day)).or_default() += bytes;
+            }
+        }
+        sums.into_iter().map(|((life, day), bytes)| (life, day, bytes)).collect()
     }
 
     pub(crate) async fn list_refused_senders(&self) -> Vec<AccessDenialTally> {

@@ -7,6 +7,9 @@ use flamelake_model::TenantLife;
 use flamelake_wire::admin::{TenantRemovalStatus, TenantState};
 use serde::{Deserialize, Serialize};
 
+/// The values of limits as text, by their short names.
+pub(crate) type LimitTexts = BTreeMap<String, String>;
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TenantRecord {
     /// The number of earlier tenants that had the same name. It increases when the name is reused, not when the tenant is removed.
@@ -15,8 +18,10 @@ pub(crate) struct TenantRecord {
     pub(crate) state: TenantState,
     /// The tenant's display name.
     pub(crate) title: String,
-    /// The limits that were set through the admin API, as text, by their short names.
-    pub(crate) limits: BTreeMap<String, String>,
+    /// The limits that were set through the admin API for this tenant alone.
+    pub(crate) limits: LimitTexts,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) plan: Option<AssignedPlan>,
     /// The progress of the tenant's removal, or `None` if no removal was requested. The value is kept after the tenant's data has been
     /// erased, as proof of the erasure.
     pub(crate) removal: Option<TenantRemovalStatus>,
@@ -32,6 +37,14 @@ pub(crate) struct TenantRecord {
     pub(crate) is_forgotten: bool,
 }
 
+/// A tenant's copy of its plan, which every change of the plan renews. With it, a record is complete by itself: a backup or a restore of one
+/// tenant knows the tenant's retention.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct AssignedPlan {
+    pub(crate) name: String,
+    pub(crate) limits: LimitTexts,
+}
+
 /// Records that a tenant has received profiles from the backup of another tenant, or of an earlier tenant with the same name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreRecord {
@@ -43,6 +56,16 @@ pub struct RestoreRecord {
 }
 
 impl TenantRecord {
+    /// Returns the limits of the tenant's plan, overridden by the tenant's own.
+    pub(crate) fn combine_limits(&self) -> LimitTexts {
+        let of_plan = self.plan.iter().flat_map(|plan| plan.limits.clone());
+        of_plan.chain(self.limits.clone()).collect()
+    }
+
+    pub(crate) fn has_plan(&self, name: &str) -> bool {
+        self.plan.as_ref().is_some_and(|plan| plan.name == name)
+    }
+
     /// Resets the record of an erased tenant, so that a new tenant can use the same name. When the change is stored, the old record is kept
     /// under another key as proof of the erasure.
     pub(crate) fn begin_next_life(&mut self) {
@@ -73,6 +96,9 @@ pub(crate) struct TokenRecord {
     pub(crate) tenants: Vec<String>,
     pub(crate) rights: Vec<String>,
     pub(crate) created_at_ms: i64,
+    /// The author of the change that created the token. Releases up to 0.8.0 did not record it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) created_by: String,
     pub(crate) expires_at_ms: Option<i64>,
     pub(crate) revoked_at_ms: Option<i64>,
     /// True if an operator created the token. False if a customer created it, or if its creator is unknown, because Flamelake 0.3.0 and
@@ -98,16 +124,33 @@ impl TokenRecord {
     }
 }
 
-/// A set of tenant and token records. In a change, each record replaces the one with the same key, and `None` removes a token.
+/// A set of records. In a change, each record replaces the one with the same key, and `None` removes a token or a plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Records {
     /// The tenants by name. It also holds the final records of erased tenants whose names were reused, under keys such as `acme@0`.
     pub(crate) tenants: BTreeMap<String, TenantRecord>,
     /// The tokens, by the keys that [`token_keys`](crate::token_keys) describes.
     pub(crate) tokens: BTreeMap<String, Option<TokenRecord>>,
+    /// The limits of each plan, by its name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) plans: BTreeMap<String, Option<LimitTexts>>,
 }
 
 impl Records {
+    pub(crate) fn has_plans(&self) -> bool {
+        !self.plans.is_empty() || self.tenants.values().any(|record| record.plan.is_some())
+    }
+
+    /// Lists who may see a change of these records. An entry has the lives, joined by commas, that a customer must all administer.
+    /// `current` provides the lives of the tokens' tenants.
+    pub(crate) fn list_audiences(&self, current: &Self) -> BTreeSet<String> {
+        let to_life = |name: &String, number: u64| if number == 0 { name.clone() } else { format!("{name}@{number}") };
+        let current_life = |name: &String| to_life(name, current.tenants.get(name).map_or(0, |record| record.life));
+        let of_token = |token: &TokenRecord| token.tenants.iter().map(current_life).collect::<Vec<_>>().join(",");
+        let of_tenants = self.tenants.iter().map(|(name, record)| to_life(name, record.life));
+        of_tenants.chain(self.tokens.values().flatten().map(of_token)).collect()
+    }
+
     /// Returns the key, such as `acme@0`, under which an erased tenant's final record is kept when its name is reused. The key is not a
     /// valid tenant name.
     pub(crate) fn receipt_key(tenant: &str, life: u64) -> String {
@@ -133,6 +176,9 @@ pub(crate) struct Change {
     pub(crate) at_ms: i64,
     pub(crate) by: String,
     pub(crate) action: String,
+    /// The customers who [may see](Records::list_audiences) this change. Releases up to 0.8.0 did not record them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) audiences: BTreeSet<String>,
     pub(crate) is_snapshot: bool,
     pub(crate) records: Records,
 }

@@ -59,6 +59,7 @@ fn redact(mut change: Change, current: &Records) -> Change {
     for (_, record) in change.records.tenants.iter_mut().filter(|(name, _)| is_erased(name)) {
         record.title.clear();
         record.limits.clear();
+        record.plan = None;
     }
 
     // An action is `tenant NAME: VERB LIMIT=VALUE…` or `token NAME: …`.
@@ -87,6 +88,6 @@ fn redact(mut change: Change, current: &Records) -> Change {
 }
 
 /// Returns the names in a text that begins with `tenant NAMES: `.
-fn find_tenants(text: &str) -> Option<&str> {
+pub(crate) fn find_tenants(text: &str) -> Option<&str> {
     Some(text.strip_prefix("tenant ")?.split_once(": ")?.0)
 }

@@ -167,5 +167,6 @@ fn strip_records(tenant: &TenantId, former_access: &BTreeSet<String>, State { re
     Records {
         tenants: [(tenant.to_string(), record)].into(),
         tokens: records.tokens.iter().filter_map(without_tenant).collect(),
+        ..Records::default()
     }
 }

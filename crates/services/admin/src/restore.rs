@@ -16,7 +16,7 @@ use flamelake_wire::admin::TenantState;
 
 use crate::copy::RESTORE_AUTHOR;
 use crate::directory::{ALL_TENANTS, State, TenantDirectory};
-use crate::records::{Records, RestoreRecord, TenantRecord};
+use crate::records::{AssignedPlan, Records, RestoreRecord, TenantRecord};
 use crate::rounds::POLL_INTERVAL;
 use crate::settings::TenantSettings;
 use crate::usage::RestoreBillingExempter;
@@ -88,13 +88,13 @@ impl TenantsInRestoreTarget {
                 "cannot restore into a tenant named `*`, because `*` stands for all tenants in a token. Choose another name with `--as`",
             ));
         }
-        let decide = |state: &State| Ok(one_tenant(target, request.apply(state.records.tenants.get(target.as_str()))?));
+        let decide = |state: &State| Ok(one_tenant(target, request.apply(&state.records)?));
         self.directory.change(RESTORE_AUTHOR, &format!("tenant {target}: {}", request.action), &decide).await?;
         self.directory.write_version_marker().await?;
 
         let record = self.directory.find_tenant(target).unwrap_or_default();
         let seen = &request.seen.0;
-        if record.life != seen.life || record.limits != seen.limits {
+        if record.life != seen.life || record.combine_limits() != seen.combine_limits() {
             self.changed_at_ms.store(self.directory.now_ms(), Ordering::Relaxed);
         }
         Ok(TenantSettings(record))
@@ -138,8 +138,9 @@ impl TenantsInRestoreTarget {
 }
 
 impl TenantRestoreRequest<'_> {
-    /// Returns the new record of the tenant that receives the restored profiles. `known` is its current record, if it has one.
-    fn apply(&self, known: Option<&TenantRecord>) -> Result<TenantRecord, StatusError> {
+    /// Returns the new record of the tenant that receives the restored profiles.
+    fn apply(&self, records: &Records) -> Result<TenantRecord, StatusError> {
+        let known = records.tenants.get(self.target.as_str());
         let mut record = known.cloned().unwrap_or_default();
         if (record.life, record.state) != (self.seen.0.life, self.seen.0.state) {
             let why = format!("the state of the tenant {} has just changed: run the command again", self.target);
@@ -158,7 +159,11 @@ impl TenantRestoreRequest<'_> {
             if record.title.is_empty() {
                 record.title.clone_from(&source.title);
             }
-            record.limits = source.limits.clone().into_iter().chain(record.limits).collect();
+            // If this storage lacks the source's plan, or has changed it, the plan's limits become the tenant's own.
+            let is_offered = |plan: &AssignedPlan| records.plans.get(&plan.name) == Some(&Some(plan.limits.clone()));
+            record.plan = record.plan.or_else(|| source.plan.clone().filter(is_offered));
+            let inherited = if record.plan.is_some() { source.limits.clone() } else { source.combine_limits() };
+            record.limits = inherited.into_iter().chain(record.limits).collect();
         }
         let mut origins = source.origins.clone();
         origins.insert(self.source.to_string(), RestoreRecord::default());

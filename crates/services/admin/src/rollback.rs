@@ -37,6 +37,14 @@ pub struct RollbackOutcome {
     pub notes: Vec<String>,
 }
 
+/// Adds the plans that only tenants from after the snapshot have. Such tenants keep their copies of plans that have changed since, because
+/// a restore must not shorten their retention.
+fn keep_plans_in_use(records: &mut Records) {
+    for plan in records.tenants.values().filter_map(|record| record.plan.as_ref()) {
+        records.plans.entry(plan.name.clone()).or_insert_with(|| Some(plan.limits.clone()));
+    }
+}
+
 impl TenantsAndTokensRollback<'_> {
     /// Returns the tenants and tokens to restore, and notes for the operator about changes since the snapshot.
     pub fn compute_outcome(self) -> Result<RollbackOutcome, StatusError> {
@@ -57,6 +65,7 @@ impl TenantsAndTokensRollback<'_> {
             records.tenants.extend(record.map(|record| (name.clone(), record)));
         }
         self.roll_back_tokens(&mut records, &mut notes)?;
+        keep_plans_in_use(&mut records);
         Ok(RollbackOutcome { tenants_and_tokens: TenantsAndTokensSnapshot::from_records(records), notes })
     }
 
@@ -88,7 +97,7 @@ impl TenantsAndTokensRollback<'_> {
             return Some(now.clone());
         }
 
-        if now.limits != then.limits {
+        if now.combine_limits() != then.combine_limits() {
             notes.push(format!(
                 "{tenant}: the tenant's limits were changed after the snapshot, and are reset to the snapshot's values"
             ));

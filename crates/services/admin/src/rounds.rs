@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_config::LimitsSource as _;
 use flamelake_model::{StatusError, TenantId, TenantLife};
 use flamelake_runtime::boxed;
 use flamelake_wire::admin::TenantState;
@@ -26,13 +25,17 @@ const BUCKET_TIMEOUT: Duration = Duration::from_secs(3);
 const SAVE_INTERVAL: Duration = Duration::from_secs(300);
 const MARKER_INTERVAL: Duration = Duration::from_secs(5);
 const COUNT_INTERVAL_MIN: Duration = Duration::from_secs(60);
+const FORMAT_PAUSE_FIRST: Duration = Duration::from_millis(100);
 const TENANTS_AT_ONCE: usize = 4;
 
 impl AdminService {
     /// Reads the tenants and tokens from the bucket for the first time. If that times out, [`run_background_tasks`](Self::run_background_tasks) keeps trying.
     #[boxed]
     pub async fn load_tenants_and_tokens(&self) {
-        if self.with_timeout(self.deps.directory.refresh()).await.is_err() || self.deps.directory.version() == Some(0) {
+        // The format decides whether the first push is stored with its size. `keep_format` repeats a failed check.
+        let format = self.with_timeout(async { self.check_format().await.map(drop) });
+        let (read, _) = futures::join!(self.with_timeout(self.deps.directory.refresh()), format);
+        if read.is_err() || self.deps.directory.version() == Some(0) {
             self.with_timeout(async {
                 self.copy_directory().await;
                 Ok(())
@@ -51,7 +54,10 @@ impl AdminService {
                 futures::join!(
                     self.keep_following(),
                     self.keep_version_marker(),
+                    self.keep_format(),
                     self.keep_sizes(),
+                    self.keep_reading_meters(),
+                    self.keep_checking_accounts(),
                     self.keep_tenant_list(),
                     self.keep_saving(&mut saved),
                     self.keep_erasing(),
@@ -119,19 +125,70 @@ impl AdminService {
         }
     }
 
-    /// Periodically passes the stored size of tenants with `max_stored_bytes` to the distributor, which enforces that limit.
-    async fn keep_sizes(&self) {
-        let limits = &self.deps.directory.limits;
-        while !self.deps.meters.is_empty() {
-            if limits.limits_of_unlisted_tenants().iter().any(|shared| shared.max_stored_bytes.0 > 0)
-                || limits.overrides().values().any(|own| own.max_stored_bytes.0 > 0)
-            {
-                let sizes = self.read_stored_bytes(true).await;
-                for meter in &self.deps.meters {
-                    meter.record_stored_bytes(&sizes);
-                }
+    /// Returns whether the installation has switched to storage format 4.
+    async fn check_format(&self) -> Result<bool, StatusError> {
+        let has_switched = self.deps.catalog.try_format_4(self.deps.writes_blocks).await.map_err(to_status)?;
+        self.pass_format_to_meters();
+        Ok(has_switched)
+    }
+
+    fn pass_format_to_meters(&self) {
+        for meter in &self.deps.meters {
+            meter.set_stores_sizes(self.deps.catalog.uses_format_4());
+        }
+    }
+
+    async fn keep_format(&self) {
+        // The list of members is often complete only a moment after the start.
+        let mut pause = FORMAT_PAUSE_FIRST;
+        loop {
+            let checked = self.check_format().await;
+            if checked == Ok(true) {
+                break;
             }
-            self.sleep(POLL_INTERVAL.min(self.deps.cleanup_interval)).await;
+            self.record_outcome("format", checked.map(drop));
+            self.sleep(pause).await;
+            pause = (pause * 2).min(POLL_INTERVAL);
+        }
+        // A member with a lower `catalog.format-max` can join or leave at any time.
+        loop {
+            self.sleep(POLL_INTERVAL).await;
+            self.pass_format_to_meters();
+        }
+    }
+
+    async fn sleep_between_polls(&self) {
+        self.sleep(POLL_INTERVAL.min(self.deps.cleanup_interval)).await;
+    }
+
+    /// Periodically passes the use of `max_stored_bytes` and `monthly_quota_bytes` to the distributor, which enforces these limits.
+    async fn keep_sizes(&self) {
+        while !self.deps.meters.is_empty() {
+            let mut sizes = BTreeMap::new();
+            if self.has_any_tenant(|limits| limits.max_stored_bytes.0 > 0) {
+                sizes = self.read_stored_bytes(true).await;
+            }
+            let monthly = self.read_monthly_bytes().await;
+            for meter in &self.deps.meters {
+                meter.record_stored_bytes(&sizes);
+                meter.record_monthly_bytes(&monthly);
+            }
+            self.sleep_between_polls().await;
+        }
+    }
+
+    async fn keep_reading_meters(&self) {
+        while self.deps.owns.is_some() {
+            Box::pin(self.read_meters_into_accounts()).await;
+            self.sleep_between_polls().await;
+        }
+    }
+
+    /// A count can take long, so it does not share a loop with the meters.
+    async fn keep_checking_accounts(&self) {
+        while self.deps.owns.is_some() {
+            self.sleep_between_polls().await;
+            Box::pin(self.check_accounts()).await;
         }
     }
 

@@ -9,10 +9,11 @@ use flamelake_api::roles::broadcast::ClusterBroadcaster;
 use flamelake_api::roles::meter::{DailyUsage, UsageMeter};
 use flamelake_auth::TokensFile;
 use flamelake_catalog::CatalogStore;
-use flamelake_model::{DAY_MS, TenantId};
+use flamelake_model::{DAY_MS, ErrorCode, StatusError, TenantId};
 use flamelake_object_storage::Bucket;
 use prometheus::Registry;
 
+use crate::accounts::Accounts;
 use crate::directory::TenantDirectory;
 use crate::known_tenants::KnownTenants;
 
@@ -41,6 +42,8 @@ pub struct AdminServiceDeps {
     pub forget_head: TenantPredicate,
     /// Lists the tenants of which this process's ingester has rows that are not in blocks.
     pub list_unflushed_tenants: Box<dyn Fn() -> Vec<TenantId> + Send + Sync>,
+    /// Whether this process has a role that writes to the bucket. Other processes may lack the permission.
+    pub writes_blocks: bool,
     /// The compactor's cleanup interval. It also determines how often the admin service looks for tenants to erase and for usage to count.
     pub cleanup_interval: Duration,
     /// Where metrics are registered.
@@ -67,6 +70,7 @@ pub struct AdminService {
     /// tenant.
     pub(crate) meter_sums: tokio::sync::Mutex<BTreeMap<i64, MeterSum>>,
     pub(crate) known_tenants: KnownTenants,
+    pub(crate) accounts: Accounts,
 }
 
 impl AdminService {
@@ -82,6 +86,7 @@ impl AdminService {
             run_id,
             meter_sums: tokio::sync::Mutex::default(),
             known_tenants: KnownTenants::default(),
+            accounts: Accounts::default(),
         })
     }
 
@@ -91,6 +96,17 @@ impl AdminService {
 
     pub(crate) fn today(&self) -> i64 {
         self.now_ms().div_euclid(DAY_MS)
+    }
+
+    /// Fails while a member of an earlier release may run, or return through a rollback. It would ignore plans and closed months.
+    pub(crate) fn require_format_4(&self, action: &str) -> Result<(), StatusError> {
+        if self.deps.catalog.uses_format_4() {
+            return Ok(());
+        }
+        let why = format!(
+            "cannot {action} before the switch to storage format 4: upgrade all members, make sure that catalog.format-max allows it, and wait for catalog.upgrade-delay"
+        );
+        Err(StatusError::new(ErrorCode::FailedPrecondition, why))
     }
 
     pub(crate) fn owns(&self, tenant: &TenantId) -> bool {

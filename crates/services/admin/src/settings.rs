@@ -43,14 +43,18 @@ impl TenantSettings {
 
     /// The tenant's `retention_period` as text, if it was set through the admin API.
     pub fn retention_period_as_text(&self) -> Option<&str> {
-        self.0.limits.get("retention_period").map(String::as_str)
+        self.find_limit("retention_period")
     }
 
     /// How long the tenant's data is kept, as single profiles or as hourly sums. `None` if it is kept for ever, or if the retention was not
     /// set through the admin API.
     pub fn retention(&self) -> Option<Duration> {
         parse_duration(self.retention_period_as_text()?).filter(|period| !period.is_zero())?;
-        TenantLimits::RETENTION_LIMIT_NAMES.iter().filter_map(|name| parse_duration(self.0.limits.get(*name)?)).max()
+        TenantLimits::RETENTION_LIMIT_NAMES.iter().filter_map(|name| parse_duration(self.find_limit(name)?)).max()
+    }
+
+    fn find_limit(&self, name: &str) -> Option<&str> {
+        self.0.limits.get(name).or_else(|| self.0.plan.as_ref()?.limits.get(name)).map(String::as_str)
     }
 
     /// Returns the record of a restore from `source_tenant` into this tenant, or `None` if there was no such restore.

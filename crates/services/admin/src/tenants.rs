@@ -3,17 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use flamelake_config::{LimitsSource as _, TenantLimits, format_duration};
+use flamelake_config::{LimitsSource as _, format_duration};
 use flamelake_model::{ErrorCode, MINUTE_MS, StatusError, TenantId, TenantLife};
 use flamelake_wire::admin::{
     ServiceUsageCounters, TenantDetails, TenantLimitWithOrigin, TenantPatch, TenantRemovalStatus, TenantState,
     TenantSummary,
 };
-use serde_json::Value;
 
 use crate::changes::to_status;
 use crate::directory::{ALL_TENANTS, State};
+use crate::limit_changes::LimitChanges;
 use crate::members::MemberRequest;
+use crate::plans::parse_plan_name;
 use crate::records::{Records, TenantRecord};
 use crate::service::AdminService;
 
@@ -23,7 +24,7 @@ const GRACE_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
 /// How long after a refused push the tenant list shows the reason in `refused_now`.
 const REFUSED_MS: i64 = 5 * MINUTE_MS;
 
-/// How a request combines the given values with a tenant's existing record.
+/// How a request combines the given values with the existing record of a tenant or plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PutMode {
     /// Changes only the settings that the request contains, so that two operators do not overwrite each other's changes.
@@ -33,6 +34,19 @@ pub(crate) enum PutMode {
     /// Creates the tenant if it does not exist. Settings that the request omits are reset.
     Replace,
 }
+
+impl PutMode {
+    /// The word for the audit trail.
+    pub(crate) fn verb(self) -> &'static str {
+        match self {
+            Self::Patch => "set",
+            Self::Create => "create",
+            Self::Replace => "create or replace",
+        }
+    }
+}
+
+type Edit<'a> = dyn Fn(&mut TenantRecord, &Records) -> Result<(), StatusError> + Sync + 'a;
 
 fn refuse<T>(why: String) -> Result<T, StatusError> {
     Err(StatusError::new(ErrorCode::FailedPrecondition, why))
@@ -49,10 +63,11 @@ impl AdminService {
             let folders = self.bucket.list_folders(&format!("tenants/{tenant}/")).await.map_err(to_status)?;
             Ok(folders.first().map(|_| tenant.clone()).into_iter().collect::<Vec<_>>())
         };
-        let (stored, meters, sizes, senders) = futures::join!(
+        let (stored, meters, sizes, monthly, senders) = futures::join!(
             stored,
             self.read_meters(today..=today, only),
             self.read_stored_bytes(false),
+            self.read_monthly_bytes(),
             self.list_refused_senders()
         );
         directory.state.read().check()?;
@@ -86,7 +101,8 @@ impl AdminService {
             .map(|refused| (refused.sender.tenant, (refused.last_at_ms, refused.sender.reason)))
             .collect();
         let row = |tenant: TenantId| {
-            let TenantRecord { life, state, title, removal, .. } = directory.find_tenant(&tenant).unwrap_or_default();
+            let TenantRecord { life, state, title, plan, removal, .. } =
+                directory.find_tenant(&tenant).unwrap_or_default();
             let limits = directory.limits.for_tenant(&tenant);
             let mut work = ServiceUsageCounters::default();
             for own in meters
@@ -104,7 +120,10 @@ impl AdminService {
                 tenant: tenant.to_string(),
                 life,
                 title,
+                plan: plan.unwrap_or_default().name,
                 state,
+                monthly_quota_bytes: limits.monthly_quota_bytes.0,
+                quota_used_bytes: monthly.get(&directory.life_of(&tenant)).map(|used| used.bytes),
                 stored_bytes: sizes.get(tenant.as_str()).copied().filter(|_| state < TenantState::Erasing),
                 max_stored_bytes: limits.max_stored_bytes.0,
                 retention_seconds: limits.longest_retention_period().as_secs(),
@@ -128,15 +147,18 @@ impl AdminService {
     }
 
     pub(crate) fn show_limits(&self, tenant: &TenantId) -> Vec<TenantLimitWithOrigin> {
-        let limits = self.deps.directory.limits.effective_limits(tenant).into_iter();
-        limits
-            .map(|limit| TenantLimitWithOrigin {
-                name: limit.name.to_owned(),
-                value: limit.value,
-                source: limit.source.to_owned(),
-                line: limit.line,
-            })
-            .collect()
+        let record = self.deps.directory.find_tenant(tenant).unwrap_or_default();
+        let mut shown = Vec::new();
+        for limit in self.deps.directory.limits.effective_limits(tenant) {
+            let is_of_plan = limit.source == "api" && !record.limits.contains_key(limit.name);
+            let (source, line) = match &record.plan {
+                Some(plan) if is_of_plan => ("plan", Some(plan.name.clone())),
+                _ => (limit.source, limit.line),
+            };
+            let name = limit.name.to_owned();
+            shown.push(TenantLimitWithOrigin { name, value: limit.value, source: source.to_owned(), line });
+        }
+        shown
     }
 
     pub(crate) async fn change_tenant(
@@ -146,6 +168,17 @@ impl AdminService {
         tenant: &TenantId,
         edit: &(dyn Fn(&mut TenantRecord) -> Result<(), StatusError> + Sync),
     ) -> Result<(), StatusError> {
+        self.change_tenant_among(by, action, tenant, &|record, _| edit(record)).await
+    }
+
+    /// Like [`Self::change_tenant`], but `edit` can also read all other records.
+    async fn change_tenant_among(
+        &self,
+        by: &str,
+        action: &str,
+        tenant: &TenantId,
+        edit: &Edit<'_>,
+    ) -> Result<(), StatusError> {
         let decide = |State { records, .. }: &State| {
             let mut record = match records.tenants.get(tenant.as_str()) {
                 None if records.tenants.len() >= TENANTS_MAX => {
@@ -153,13 +186,13 @@ impl AdminService {
                 }
                 known => known.cloned().unwrap_or_default(),
             };
-            edit(&mut record)?;
+            edit(&mut record, records)?;
             Ok(Records { tenants: [(tenant.to_string(), record)].into(), ..Records::default() })
         };
         self.change(by, &format!("tenant {tenant}: {action}"), &decide).await
     }
 
-    /// Sets a tenant's title and limits. Creating a tenant with the name of a removed one starts a new, empty tenant.
+    /// Sets a tenant's title, plan and limits. Creating a tenant with the name of a removed one starts a new, empty tenant.
     pub(crate) async fn put_tenant(
         &self,
         by: &str,
@@ -178,22 +211,9 @@ impl AdminService {
                 "the tenant's title must not be longer than {TITLE_BYTES_MAX} bytes"
             )));
         }
-        let mut limits = BTreeMap::new();
-        for (name, value) in &patch.limits {
-            let words = value.as_array().and_then(|list| list.iter().map(Value::as_str).collect::<Option<Vec<_>>>());
-            let text = value.as_str().map(str::to_owned).or(words.map(|words| words.join(",")));
-            let text = (!value.is_null()).then(|| text.unwrap_or_else(|| value.to_string()));
-            limits.insert(
-                self.deps
-                    .directory
-                    .limits
-                    .validate_override_and_resolve_name(name, text.as_deref())
-                    .map_err(StatusError::invalid_argument)?,
-                text,
-            );
-        }
-        let sets_retention =
-            TenantLimits::RETENTION_LIMIT_NAMES.iter().any(|name| limits.get(name).is_some_and(Option::is_some));
+        let limits = LimitChanges::parse(&self.deps.directory.limits, &patch.limits)?;
+        let plan = patch.plan.as_deref().filter(|name| !name.trim().is_empty()).map(parse_plan_name).transpose()?;
+        let sets_retention = limits.sets_retention();
         if sets_retention && !self.deps.catalog.format_limit_allows_custom_retention() {
             return refuse(
                 "cannot set a retention, because catalog.format-max allows a rollback to an older release, which would ignore it and delete the data: set the retention in runtime-config.file".to_owned(),
@@ -208,7 +228,7 @@ impl AdminService {
             // an old list would attribute the new tenant's pushes to the erased tenant.
             self.require_of_members(MemberRequest::CatchUp(self.deps.directory.version())).await?;
         }
-        let edit = |record: &mut TenantRecord| {
+        let edit = |record: &mut TenantRecord, all: &Records| {
             match record.state {
                 TenantState::Removed if creates => record.begin_next_life(),
                 TenantState::Removing if creates => {
@@ -219,27 +239,22 @@ impl AdminService {
             if writing == PutMode::Replace {
                 record.title.clear();
                 record.limits.clear();
+                record.plan = None;
             }
             if let Some(title) = &patch.title {
                 record.title.clone_from(title);
             }
-            record.limits.retain(|name, _| !limits.contains_key(name.as_str()));
-            record.limits.extend(limits.iter().filter_map(|(name, text)| Some(((*name).to_owned(), text.clone()?))));
-            self.deps
-                .directory
-                .limits
-                .validate_retention_overrides(tenant, &record.limits)
-                .map_err(StatusError::invalid_argument)
+            if patch.plan.is_some() {
+                record.plan = plan.as_deref().map(|name| all.find_plan(name)).transpose()?;
+            }
+            limits.apply_to(&mut record.limits);
+            let checked = self.deps.directory.limits.validate_retention_overrides(tenant, &record.combine_limits());
+            checked.map_err(StatusError::invalid_argument)
         };
-        let set = limits.iter().map(|(name, text)| format!("{name}={}", text.as_deref().unwrap_or("(unset)")));
-        let verb = match writing {
-            PutMode::Patch => "set",
-            PutMode::Create => "create",
-            PutMode::Replace => "create or replace",
-        };
-        let words = [verb.to_owned()].into_iter().chain(patch.title.as_ref().map(|_| "title".to_owned()));
-        let action = words.chain(set).collect::<Vec<_>>().join(" ");
-        self.change_tenant(by, &action, tenant, &edit).await?;
+        let title = if patch.title.is_some() { " title" } else { "" };
+        let set_plan = patch.plan.as_ref().map(|_| format!(" plan={}", plan.as_deref().unwrap_or("(unset)")));
+        let action = format!("{}{title}{}{limits}", writing.verb(), set_plan.unwrap_or_default());
+        self.change_tenant_among(by, &action, tenant, &edit).await?;
         if sets_retention {
             // If upgrading the catalog's format fails, only log the error. The new retention is already stored, and the upgrade is tried
             // again at the tenant's next catalog commit or daily usage count.

@@ -208,6 +208,7 @@ mod tests {
             tenants: vec![tenant.to_owned()],
             rights: vec!["push".to_owned()],
             created_at_ms: 0,
+            created_by: String::new(),
             expires_at_ms: None,
             revoked_at_ms: None,
             is_of_operator,

@@ -7,6 +7,7 @@ use flamelake_wire::admin::{
     AccessTokenDetails, CreateTokenRequest, CreatedToken, ListedToken, TokenLifecycleTimestamps,
 };
 
+use crate::audit_trail::show_author;
 use crate::directory::{ALL_TENANTS, State, parse_grant};
 use crate::records::TokenRecord;
 use crate::service::AdminService;
@@ -48,6 +49,7 @@ impl AdminService {
             tenants: to_sorted_list(&grant.tenants),
             rights: to_sorted_list(&grant.rights),
             created_at_ms: self.now_ms(),
+            created_by: caller.actor.to_owned(),
             expires_at_ms: request.expires_at_ms,
             revoked_at_ms: None,
             is_of_operator: matches!(caller.tenants, ManageableTenants::All),
@@ -66,7 +68,7 @@ impl AdminService {
         let (_, stored) = find_token(&state.records, caller.tenants, name, Some(&order.token.tenants))?;
         let is_generated = !order.has_chosen_hash && stored.sha256 == order.token.sha256;
         let token = is_generated.then(|| secret.expose().to_owned());
-        Ok(CreatedToken { details: self.show_token(name, stored), token })
+        Ok(CreatedToken { details: self.show_token(caller.tenants, name, stored), token })
     }
 
     /// Revokes a token. Its record is kept, so that later requests with the token can be traced. `tenants` selects among tokens with the
@@ -88,7 +90,7 @@ impl AdminService {
 
         let state = self.deps.directory.state.read();
         let (_, revoked) = find_token(&state.records, caller.tenants, name, list.as_deref())?;
-        Ok(self.show_token(name, revoked))
+        Ok(self.show_token(caller.tenants, name, revoked))
     }
 
     /// Lists the tokens from the admin API and from the tokens file. With `tenant`, only the tokens that apply to that tenant are listed.
@@ -130,7 +132,7 @@ impl AdminService {
             // count as uses of the customer's token.
             let is_shadowed = author == TokenCreatorKind::Customer && self.is_in_file(&token.sha256);
             let sha256 = if is_shadowed { "" } else { &token.sha256 };
-            listed.push(with_use(self.show_token(name_of(key), token), sha256, author));
+            listed.push(with_use(self.show_token(own, name_of(key), token), sha256, author));
         }
         for line in file.iter().filter(|line| is_wanted(&to_sorted_list(&line.grant.tenants))) {
             listed.push(with_use(show_line(line), &line.sha256, TokenCreatorKind::Operator));
@@ -142,7 +144,7 @@ impl AdminService {
         self.deps.token_file.as_ref().is_some_and(|file| file.has_token_with_hash(sha256))
     }
 
-    fn show_token(&self, name: &str, token: &TokenRecord) -> AccessTokenDetails {
+    fn show_token(&self, reader: &ManageableTenants, name: &str, token: &TokenRecord) -> AccessTokenDetails {
         let TokenRecord { tenants, rights, created_at_ms, expires_at_ms, revoked_at_ms, .. } = token.clone();
         let state = match expires_at_ms {
             _ if revoked_at_ms.is_some() => "revoked",
@@ -156,6 +158,7 @@ impl AdminService {
             state: state.to_owned(),
             tenants,
             rights,
+            created_by: show_author(&token.created_by, reader),
             times,
         }
     }
@@ -168,6 +171,7 @@ fn show_line(line: &TokensFileEntry) -> AccessTokenDetails {
         state: "valid".to_owned(),
         tenants: to_sorted_list(&line.grant.tenants),
         rights: to_sorted_list(&line.grant.rights),
+        created_by: String::new(),
         times: None,
     }
 }

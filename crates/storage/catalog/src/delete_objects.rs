@@ -44,6 +44,9 @@ pub struct StoredDeleteRequest {
     pub id: Ulid,
     /// When the request was accepted, in Unix milliseconds.
     pub at_ms: i64,
+    /// The token or the person that sent the request. Empty if that is unknown.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub by: String,
     /// The selector, as the client wrote it.
     pub selector: String,
     /// The profile type to delete. `None` means all profile types.
@@ -57,13 +60,14 @@ pub struct StoredDeleteRequest {
 
 impl StoredDeleteRequest {
     /// Creates a request in the current format. `selector_text` is the text from which the predicate was parsed.
-    pub fn new(id: Ulid, accepted_at_ms: i64, selector_text: String, predicate: &DeletePredicate) -> Self {
+    pub fn new(id: Ulid, accepted_at_ms: i64, by: String, selector_text: String, predicate: &DeletePredicate) -> Self {
         let range = predicate.range;
         let profile_type = predicate.profile_type.clone();
         Self {
             format: DELETION_RECORD_FORMAT_VERSION,
             id,
             at_ms: accepted_at_ms,
+            by,
             selector: selector_text,
             profile_type,
             start_ms: range.start().0,

@@ -2,12 +2,13 @@
 
 use flamelake_comparison::compare::Comparison;
 use flamelake_detection::finding::{FindingList, ReleasesResponse};
+use flamelake_detection::incident::changes::{AlertExplanation, ChangeRanking};
 use flamelake_detection::overview::{BadgeList, EmptyResultReason, ServiceOverviewResponse, TraceReport};
 use flamelake_readings::report::{AggregatedProfileReport, ProfileTypeListResponse};
 use flamelake_wire::moment::ParsedRange;
-use flamelake_wire::receivers::ReceiverTest;
+use flamelake_wire::receivers::{OwnReceiverList, OwnReceiverRequest, ReceiverTest};
 use flamelake_wire::request_id::RequestIds;
-use flamelake_wire::{ApiErrorBody, admin, alerts, cluster, compare, deletes, functions, parameters, pushes};
+use flamelake_wire::{ApiErrorBody, admin, alerts, billing, cluster, compare, deletes, functions, parameters, pushes};
 use schemars::Schema;
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
@@ -27,16 +28,16 @@ pub(crate) fn describe_types() -> Map<String, Value> {
     // Describe requests and responses separately. A field with a default is optional in a request, but always present
     // in a response.
     let mut schemas = describe!(for_deserialize:
-        compare::CompareRequest, deletes::DeleteProfilesRequestBody, admin::TenantPatch, admin::CreateTokenRequest, cluster::RemoveClusterMemberRequest, admin::AdminQueryParameters,
-        admin::PutTenantOrTokenParameters, admin::RevokeTokenParameters, parameters::ProfileReportParameters, parameters::SampleFilterParameters, parameters::FunctionSearchParameters,
-        parameters::FindingsApiParameters, alerts::AlertGroup, alerts::ExplanationParameters, admin::CreateSessionRequest
+        compare::CompareRequest, deletes::DeleteProfilesRequestBody, admin::TenantPatch, billing::PlanPatch, admin::CreateTokenRequest, cluster::RemoveClusterMemberRequest, admin::AdminQueryParameters,
+        admin::PutTenantOrTokenParameters, admin::RevokeTokenParameters, flamelake_wire::queries::QueryListParameters, parameters::ProfileReportParameters, parameters::SampleFilterParameters, parameters::FunctionSearchParameters,
+        parameters::FindingsApiParameters, OwnReceiverRequest, alerts::AlertGroup, alerts::ExplanationParameters, admin::CreateSessionRequest
     );
     schemas.extend(describe!(for_serialize:
-        ApiErrorBody, AggregatedProfileReport, ProfileTypeListResponse, Comparison, FindingList, ReceiverTest, ReleasesResponse, ServiceOverviewResponse, BadgeList, TraceReport, RequestIds, ParsedRange, EmptyResultReason,
-        alerts::AlertReceipt, alerts::AlertExplanation, functions::FunctionSearchResponse, functions::FunctionTimeline,
+        ApiErrorBody, AggregatedProfileReport, ProfileTypeListResponse, Comparison, FindingList, ReceiverTest, OwnReceiverList, ReleasesResponse, ServiceOverviewResponse, BadgeList, ChangeRanking, TraceReport, RequestIds, ParsedRange, EmptyResultReason,
+        alerts::AlertReceipt, AlertExplanation, functions::FunctionSearchResponse, functions::FunctionTimeline,
         pushes::IngestResponse, pushes::RefusalList, pushes::IngestionTotalsByService, pushes::IngestionCardinalityReport, deletes::DeleteRequestList, admin::TenantList,
         admin::TenantDetails, admin::AccessTokenDetails, admin::CreatedToken, admin::TokenList, admin::UsageReport, admin::TenantLimitValues, admin::AccessDenialReport,
-        admin::AdminChangeList, admin::AdminRepairResponse, admin::CreatedSessionToken, cluster::RingReport, cluster::CompactorStatus, cluster::ShutdownStatus, cluster::DownscaleStatus
+        admin::AdminChangeList, billing::Plan, billing::PlanList, billing::MonthClosing, flamelake_wire::queries::QueryList, admin::AdminRepairResponse, admin::CreatedSessionToken, cluster::RingReport, cluster::CompactorStatus, cluster::ShutdownStatus, cluster::DownscaleStatus
     ));
     schemas
 }

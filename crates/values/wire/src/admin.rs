@@ -6,6 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::billing::Quota;
+
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 #[schemars(rename = "AdminParameters")]
@@ -55,7 +57,13 @@ pub struct TenantSummary {
     /// How many earlier tenants had this name and were removed. 0 for the first tenant with this name.
     pub life: u64,
     pub title: String,
+    /// The name of the tenant's plan, or empty.
+    pub plan: String,
     pub state: TenantState,
+    /// 0 if the tenant has no quota.
+    pub monthly_quota_bytes: u64,
+    /// The bytes that count towards the quota in this month. It is known only for a tenant that has a quota and has pushed recently.
+    pub quota_used_bytes: Option<u64>,
     pub stored_bytes: Option<u64>,
     pub max_stored_bytes: u64,
     pub retention_seconds: u64,
@@ -89,9 +97,9 @@ pub struct TenantLimitValues(pub BTreeMap<String, String>);
 pub struct TenantLimitWithOrigin {
     pub name: String,
     pub value: String,
-    /// Where the value comes from: `api`, `file` or `default`.
+    /// Where the value comes from: `api`, `plan`, `file` or `default`.
     pub source: String,
-    /// If the source is `file`, the tenant name or the pattern of the line that sets the value.
+    /// If the source is `file`, the tenant name or the pattern of the line that sets the value. If it is `plan`, the name of the plan.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub line: Option<String>,
 }
@@ -134,6 +142,9 @@ pub struct TenantRemovalStatus {
 #[serde(default, deny_unknown_fields)]
 pub struct TenantPatch {
     pub title: Option<String>,
+    /// The name of the tenant's plan. An empty name takes the plan away.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub plan: Option<String>,
     /// The limits to change, keyed by their names in the configuration section `overrides`. `null` removes a limit.
     pub limits: BTreeMap<String, Value>,
 }
@@ -161,6 +172,9 @@ pub struct AccessTokenDetails {
     pub state: String,
     pub tenants: Vec<String>,
     pub rights: Vec<String>,
+    /// Who created the token. It is absent for tokens in the file, and for those from before release 0.9.0.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub created_by: String,
     #[serde(flatten)]
     pub times: Option<TokenLifecycleTimestamps>,
 }
@@ -219,7 +233,19 @@ pub struct CreatedSessionToken {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct UsageReport {
     pub month: String,
+    /// When the month was closed, in Unix milliseconds. The rows of a closed month never change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub closed_at_ms: Option<i64>,
     pub rows: Vec<UsageRow>,
+    /// Whether the caller is an operator, who may request an exact count.
+    #[serde(default)]
+    pub may_recount: bool,
+    /// The tenant's plan. It is included only if the request names one tenant.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub plan: Option<String>,
+    /// The tenant's quota. It is included only if the request names one tenant and the current month.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quota: Option<Quota>,
     /// The tenant's limits. They are included only if the request names one tenant.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limits: Option<Vec<TenantLimitWithOrigin>>,
@@ -241,6 +267,15 @@ pub struct UsageRow {
     /// Whether `profiles` is an estimate. It is an estimate if some pushes have not yet been counted in stored blocks, or if their block is
     /// damaged.
     pub is_estimate: bool,
+    /// Whether `bytes` is an estimate. It is whenever `profiles` is, and also for profiles from before storage format 4.
+    #[serde(default)]
+    pub is_bytes_estimate: bool,
+    /// The part of `profiles` that belongs to closed months, but was not on their statements.
+    #[serde(default)]
+    pub late_profiles: u64,
+    /// The size of the `late_profiles`, which is a part of `bytes`.
+    #[serde(default)]
+    pub late_bytes: u64,
     /// The size of the stored data when it was last measured.
     pub stored_bytes: u64,
     /// The stored bytes of each day, added up over the days. For example, 10 GB that are stored for 3 days count as 30 GB-days.
@@ -252,10 +287,14 @@ pub struct UsageRow {
 #[serde(default)]
 #[schemars(rename = "Work")]
 pub struct ServiceUsageCounters {
-    /// The number of acknowledged profiles, including those that were sent more than once.
+    /// The number of stored profiles. While it is an estimate, it includes retries.
     pub profiles: u64,
-    /// The uncompressed size of the acknowledged profiles.
+    /// The uncompressed size of these profiles, including their labels.
     pub bytes: u64,
+    /// The part of `bytes` whose profiles were stored with their sizes, so that a count in the blocks replaces it. Only servers use it.
+    #[serde(skip_serializing_if = "is_zero")]
+    #[schemars(skip)]
+    pub countable_bytes: u64,
     /// Profiles that were not stored, by reason.
     pub refused: BTreeMap<String, u64>,
     /// The time and the reason of the most recent push that was refused.
@@ -269,11 +308,16 @@ pub struct ServiceUsageCounters {
     pub query_rows: u64,
 }
 
+fn is_zero(count: &u64) -> bool {
+    *count == 0
+}
+
 impl ServiceUsageCounters {
     /// Adds the counters of `other`. For `last_refusal`, it keeps whichever is newer.
     pub fn add(&mut self, other: &Self) {
         self.profiles += other.profiles;
         self.bytes += other.bytes;
+        self.countable_bytes += other.countable_bytes;
         self.queries += other.queries;
         self.query_ms += other.query_ms;
         self.query_rows += other.query_rows;
@@ -313,6 +357,9 @@ pub struct AccessDenialKey {
 pub struct AdminChangeList {
     /// The changes, newest first.
     pub changes: Vec<AdminAuditEntry>,
+    /// If older changes may exist, the value of `before` that lists them. A page of one tenant's changes can be empty and still have it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_before: Option<u64>,
 }
 
 /// An entry in the history of changes to tenants and tokens. If the stored entry is damaged, only `version` is set, and `action` describes

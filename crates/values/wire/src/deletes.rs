@@ -43,6 +43,9 @@ pub struct DeleteRequestStatus {
     pub end: Option<i64>,
     /// When the delete request was accepted, in Unix milliseconds.
     pub requested_at_ms: i64,
+    /// The token or the person that sent the request. It is absent on a server without tokens, and for requests from before release 0.9.0.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub requested_by: String,
     /// The cut-off time of the delete request, in Unix milliseconds. Profiles that are pushed after the cut-off are not deleted, even if
     /// they match.
     #[serde(skip_serializing_if = "Option::is_none")]

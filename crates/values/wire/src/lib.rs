@@ -15,7 +15,9 @@ pub mod deletes;
 pub mod receivers;
 pub mod alerts;
 pub mod admin;
+pub mod billing;
 pub mod cluster;
+pub mod queries;
 pub mod response;
 
 use schemars::JsonSchema;

@@ -5,7 +5,11 @@ mod second_use;
 mod way_back;
 mod former_customers;
 mod neighbours;
+mod runaway_queries;
 mod expiry_bills;
+mod a_month;
+mod plans;
+mod self_service;
 
 use std::path::{Path, PathBuf};
 
@@ -331,7 +335,8 @@ async fn each_route_opens_only_to_its_right() -> anyhow::Result<()> {
     let http = reqwest::Client::new();
     root.admin("tenants create b")?;
     let for_operators = "PUT tenants/a,GET tenants,GET tenants/a,PATCH tenants/a,POST tenants/a/suspend,POST tenants/a/resume,\
-        DELETE tenants/a,POST tenants/a/resume,POST tenants/a/recount,GET tokens,PUT tokens/x,DELETE tokens/x,GET usage,GET refused,GET members,GET changes,POST repair";
+        DELETE tenants/a,POST tenants/a/resume,POST tenants/a/recount,GET tokens,PUT tokens/x,DELETE tokens/x,GET usage,GET refused,GET members,GET changes,POST repair,\
+        GET plans,PUT plans/p,PATCH plans/p,DELETE plans/p,POST usage/close?month=2020-01";
     let routes: Vec<_> = for_operators
         .split(',')
         .map(|it| it.replace(' ', " admin/"))
@@ -348,7 +353,9 @@ async fn each_route_opens_only_to_its_right() -> anyhow::Result<()> {
             let url = format!("{}/api/v1/{}", root.url, path.replace("/x", &format!("/of-{tenants}")));
             let request = || anyhow::Ok(http.request(method.parse()?, &url).body(body));
             let (request, is_allowed) = match path.starts_with("admin/") {
-                true if path == "admin/tokens" => (request()?, right == "admin"),
+                true if ["admin/tokens", "admin/usage", "admin/changes"].contains(&path) => {
+                    (request()?, right == "admin")
+                }
                 // Skip this case: another customer's token is treated as missing, which a separate test covers.
                 true if (path, tenants, right) == ("admin/tokens/x", "b", "admin") && method == "DELETE" => continue,
                 true if path == "admin/tokens/x" => (request()?, right == "admin" && tenants != "b"),

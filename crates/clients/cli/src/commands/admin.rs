@@ -2,7 +2,10 @@
 //! `flamelake` crate.
 
 mod api;
+mod changes;
 mod delete;
+mod plans;
+mod queries;
 mod tenants;
 mod tokens;
 mod usage;
@@ -18,22 +21,22 @@ pub(crate) enum Admin {
     /// Create, list, show, suspend, resume and remove tenants, and set their limits.
     #[command(alias = "tenant")]
     Tenants(tenants::Tenants),
+    /// Create, list, change and remove plans, which are named sets of limits.
+    #[command(alias = "plan")]
+    Plans(plans::Plans),
     /// Create, list and revoke tokens.
     #[command(alias = "token")]
     Tokens(tokens::Tokens),
-    /// Show what each tenant has used in a month.
+    /// Show what each tenant has used in a month, or close a month.
     Usage(usage::Usage),
+    /// List the running and the recently slow queries of the cluster, or cancel one.
+    #[command(alias = "query")]
+    Queries(queries::Queries),
     /// List the clients whose requests were rejected in the last hour, because of their token or because their tenant is suspended or
     /// removed.
     Refused(ApiArgs),
     /// Show who has changed tenants, limits and tokens, the newest 50 changes first.
-    Changes {
-        /// List only the changes before the change with this number. The numbers are in the column `version`.
-        #[arg(long, value_name = "VERSION")]
-        before: Option<u64>,
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    Changes(changes::Changes),
     /// Restore lost tenants and tokens in the bucket, using the copies in the memory of running servers.
     Repair(ApiArgs),
     /// Delete profiles permanently. A final report says whether any matching profiles are left.
@@ -45,18 +48,16 @@ impl Admin {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
         match self {
             Self::Tenants(tenants) => tenants.run().await,
+            Self::Plans(plans) => plans.run().await,
             Self::Tokens(tokens) => tokens.run().await,
             Self::Usage(usage) => usage.run().await,
+            Self::Queries(queries) => queries.run().await,
             Self::Delete(delete) => delete.run().await,
             Self::Refused(args) => {
                 let senders = &args.open()?.get(&["refused"], &[]).await?["senders"];
                 args.print(senders, &["last_at_ms", "requests", "token", "tenant", "address", "reason"])
             }
-            Self::Changes { before, api } => {
-                let listed =
-                    api.open()?.get(&["changes"], &[("before", before.map(|it| it.to_string()).as_deref())]).await?;
-                api.print(&listed["changes"], &["version", "at_ms", "by", "action"])
-            }
+            Self::Changes(changes) => changes.run().await,
             Self::Repair(args) => {
                 match args.open()?.call(Method::POST, &["repair"], &[], None).await?["repaired"].as_str() {
                     Some(damage) => print_to_stdout(&format!(

@@ -53,7 +53,7 @@ impl Rows {
     pub(crate) fn draw(&self) -> String {
         let show = |(name, value): (&&str, &Value)| match (value, value.as_i64()) {
             (_, Some(ms)) if name.ends_with("at_ms") => crate::time::format_utc(ms),
-            (_, Some(0)) if name.starts_with("max_") => "none".to_owned(),
+            (_, Some(0)) if name.starts_with("max_") || name.starts_with("monthly_quota") => "none".to_owned(),
             (_, Some(bytes)) if name.contains("byte") => format_value(bytes as f64, "bytes"),
             (Value::String(text), _) => escape_controls(&escape_line_breaks(text)).into_owned(),
             (Value::Bool(is), _) => if *is { "yes" } else { "no" }.to_owned(),

@@ -2,6 +2,7 @@
 //! distributor and the querier each keep their own counters, even when they run in one process.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use flamelake_model::{DAY_MS, TenantId, TenantLife, TenantLives};
 use flamelake_wire::admin::ServiceUsageCounters;
@@ -57,13 +58,25 @@ pub struct UsageMeter {
     /// The counts of each day, and how many pairs of tenant and service they contain. Days are in UTC, counted from 1 January 1970.
     days: Mutex<BTreeMap<i64, (DailyUsage, usize)>>,
     stored_bytes: Mutex<BTreeMap<TenantLife, u64>>,
+    monthly_bytes: Mutex<BTreeMap<TenantLife, MonthlyBytes>>,
+    stores_sizes: AtomicBool,
+}
+
+/// The bytes that a tenant has pushed to the whole cluster in one month.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MonthlyBytes {
+    /// The uncompressed size of the profiles.
+    pub bytes: u64,
+    /// The end of the month, in Unix milliseconds.
+    pub until_ms: i64,
 }
 
 impl UsageMeter {
     /// Creates empty usage counters. `tenant_lives` tells a recreated tenant apart from a removed one with the same name, so that the two
     /// are counted separately.
     pub fn new(tenant_lives: TenantLives) -> Self {
-        Self { lives: tenant_lives, days: Mutex::default(), stored_bytes: Mutex::default() }
+        let (days, stored_bytes, monthly_bytes, stores_sizes) = Default::default();
+        Self { lives: tenant_lives, days, stored_bytes, monthly_bytes, stores_sizes }
     }
 
     /// Applies `update_counters` to today's counters for a tenant's service, and drops the days before yesterday.
@@ -102,6 +115,37 @@ impl UsageMeter {
         for (day, (own, _)) in self.days.lock().iter() {
             destination.entry(*day).or_default().add_counters_from(own, only_tenant);
         }
+    }
+
+    /// Lists the bytes that each tenant has pushed, as its [`TenantLife`] in text, the day and the sum over its services.
+    pub fn list_received_bytes(&self) -> Vec<(String, i64, u64)> {
+        let mut sums = Vec::new();
+        for (day, (DailyUsage(tenants), _)) in self.days.lock().iter() {
+            for (life, services) in tenants {
+                sums.push((life.clone(), *day, services.values().map(|work| work.bytes).sum()));
+            }
+        }
+        sums
+    }
+
+    /// What a tenant has pushed in the current month, as a compactor last reported it. This is reported only for tenants with a quota.
+    pub fn monthly_bytes(&self, tenant: &TenantId, now_ms: i64) -> Option<MonthlyBytes> {
+        self.monthly_bytes.lock().get(&self.lives.current(tenant)).copied().filter(|used| now_ms < used.until_ms)
+    }
+
+    /// Records what tenants have pushed in the current month. A tenant that is missing keeps its last figure.
+    pub fn record_monthly_bytes(&self, latest: &BTreeMap<TenantLife, MonthlyBytes>) {
+        self.monthly_bytes.lock().extend(latest.iter().map(|(life, used)| (life.clone(), *used)));
+    }
+
+    /// Whether the size of each profile is stored with it (docs/design/billing.md#exact-bytes).
+    pub fn stores_sizes(&self) -> bool {
+        self.stores_sizes.load(Ordering::Relaxed)
+    }
+
+    /// Sets [`stores_sizes`](Self::stores_sizes). All members of the cluster must be able to read such profiles.
+    pub fn set_stores_sizes(&self, stores_sizes: bool) {
+        self.stores_sizes.store(stores_sizes, Ordering::Relaxed);
     }
 
     /// The size of a tenant's blocks, as a compactor last reported it. Sizes are reported only for tenants with a storage limit.

@@ -6,11 +6,11 @@ use axum::body::Body;
 use axum::extract::{DefaultBodyLimit, Path, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use axum::{Json, Router};
+use axum::{Extension, Json, Router};
 use bytes::Bytes;
 use flamelake_block::meta::Ulid;
 use flamelake_model::{StatusError, TenantId, TimestampMs};
-use flamelake_rpc::{HttpError, TenancyMode, large_answers};
+use flamelake_rpc::{CallerName, HttpError, TenancyMode, large_answers};
 use flamelake_wire::deletes::{DeleteProfilesRequestBody, DeleteRequestList, DeleteRequestState};
 use http::{HeaderMap, StatusCode};
 
@@ -44,7 +44,12 @@ impl Deletes {
     }
 }
 
-async fn create(State(deletes): State<Deletes>, headers: HeaderMap, body: Body) -> Result<Response, HttpError> {
+async fn create(
+    State(deletes): State<Deletes>,
+    caller: Option<Extension<CallerName>>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, HttpError> {
     let tenant = deletes.tenant(&headers)?;
     let body = axum::body::to_bytes(body, BODY_BYTES_MAX).await;
     let body = body.map_err(|_| {
@@ -52,7 +57,8 @@ async fn create(State(deletes): State<Deletes>, headers: HeaderMap, body: Body) 
             "the request body cannot be read or is larger than {BODY_BYTES_MAX} bytes"
         ))
     })?;
-    let request = parse(&body)?;
+    let by = caller.map(|Extension(CallerName(name))| name).unwrap_or_default();
+    let request = DeleteRequest { by, ..parse(&body)? };
     // Spawn the work, so that it continues if the client disconnects.
     let work = async move { deletes.compactor.create_delete_request(&tenant, &request).await };
     let status = tokio::spawn(work).await.map_err(|_| {

@@ -280,6 +280,7 @@ impl DeleteFolder {
             start: Some(request.start_ms).filter(|start| *start != i64::MIN),
             end: Some(request.end_ms).filter(|end| *end != i64::MAX),
             requested_at_ms: request.at_ms,
+            requested_by: request.by,
             fenced_at_ms: fence.map(|fence| fence.at_ms),
             rewritten_at_ms: rewritten.as_ref().map(|rewritten| rewritten.at_ms),
             expected_done_at_ms: None,

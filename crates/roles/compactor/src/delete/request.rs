@@ -11,6 +11,8 @@ const SELECTOR_BYTES_MAX: usize = 16 << 10;
 /// A validated request to delete rows.
 #[derive(Clone, Debug)]
 pub struct DeleteRequest {
+    /// The token or the person that sent the request. Empty if that is unknown.
+    pub(crate) by: String,
     pub(crate) selector: String,
     pub(crate) predicate: DeletePredicate,
 }
@@ -36,6 +38,7 @@ impl DeleteRequest {
         let start = start.unwrap_or(TimestampMs(i64::MIN));
         let end = end.unwrap_or(TimestampMs(i64::MAX));
         Ok(Self {
+            by: String::new(),
             selector: selector.to_owned(),
             predicate: DeletePredicate::parse(selector, profile_type, start, end)?,
         })

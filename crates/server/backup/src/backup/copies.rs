@@ -167,7 +167,8 @@ pub(super) async fn keep_by_checksum(objects: OwnedObjects<'_>, document: &Index
 /// Whether an object is damaged according to the checksum that is embedded in it. Only two kinds of object embed one: changes to tenants
 /// and tokens, and the objects of delete requests.
 async fn is_damaged(bucket: &Bucket, document: &IndexEntry) -> anyhow::Result<bool> {
-    let has_checksum = document.key.starts_with("admin/changes/") || document.key.split('/').nth(2) == Some("deletes");
+    let has_checksum = ["admin/changes/", "admin/bills/"].iter().any(|folder| document.key.starts_with(folder))
+        || document.key.split('/').nth(2) == Some("deletes");
     Ok(has_checksum
         && document.bytes <= SELF_CHECKED_BYTES_MAX
         && !has_valid_json_checksum(&bucket.get(&document.key).await?))

@@ -78,13 +78,13 @@ impl Run<'_> {
 }
 
 /// Returns the objects of the last snapshot that are missing from the servers' bucket, although servers never delete them. These are the
-/// changes to tenants and tokens, and the last usage statement of each month. The backup has the only copy of such an object and must keep
+/// changes to tenants and tokens, the bills of closed months, and the last usage statement of each month. The backup has the only copy of such an object and must keep
 /// it.
 fn list_lost<'a>(earlier: &'a [IndexEntry], now: &[IndexEntry]) -> Vec<&'a IndexEntry> {
-    // Returns the name by which an object is recognised in both lists. For a change to tenants or tokens, that is its key. For a usage
+    // Returns the name by which an object is recognised in both lists. For a change or a bill, that is its key. For a usage
     // statement, it is its folder, because servers replace a statement with a newer one in the same folder.
     let lasting_name = |object: &IndexEntry| match object.key.strip_prefix(ADMIN)?.split('/').next()? {
-        "changes" => Some(object.key.clone()),
+        "changes" | "bills" => Some(object.key.clone()),
         "usage" => Some(object.key.rsplit_once('/')?.0.to_owned()),
         _ => None,
     };

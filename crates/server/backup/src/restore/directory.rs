@@ -14,6 +14,7 @@ use crate::manifest::{DIRECTORY, Manifest, Part};
 use crate::objects::is_missing_or_damaged;
 
 const CHANGES: &str = "admin/changes/";
+const BILLS: &str = "admin/bills/";
 const DOCUMENTS_AT_ONCE: usize = 16;
 
 /// The tenants, tokens and usage records that a full restore writes to the storage.
@@ -35,8 +36,9 @@ struct DirectorySnapshot {
     documents: Vec<IndexEntry>,
 }
 
-fn is_change(document: &IndexEntry) -> bool {
-    document.key.starts_with(CHANGES)
+/// Whether an object is a change or belongs to a closed month. A restore of an earlier snapshot takes back neither.
+fn is_permanent(document: &IndexEntry) -> bool {
+    document.key.starts_with(CHANGES) || document.key.starts_with(BILLS)
 }
 
 impl Run<'_> {
@@ -123,12 +125,12 @@ impl Run<'_> {
     ) -> anyhow::Result<Vec<IndexEntry>> {
         let objects = self.request.backup.objects_of(DIRECTORY);
         let known: BTreeSet<_> = then.iter().map(|document| &document.key).collect();
-        let later = now.iter().filter(|document| is_change(document) && !known.contains(&document.key));
+        let later = now.iter().filter(|document| is_permanent(document) && !known.contains(&document.key));
         let verified = stream::iter(later).map(|change| Box::pin(objects.verify(change)));
         match verified.buffer_unordered(DOCUMENTS_AT_ONCE).try_collect::<()>().await {
             Ok(()) => {
-                then.retain(|document| !is_change(document));
-                then.extend(now.into_iter().filter(is_change));
+                then.retain(|document| !is_permanent(document));
+                then.extend(now.into_iter().filter(is_permanent));
             }
             Err(error) if is_missing_or_damaged(&error) => self.request.report.note(format!(
                 "the audit trail after this snapshot is damaged and is not restored, so the next backup needs another location or --replace: {error:#}"

@@ -42,6 +42,7 @@ pub(super) async fn build(
         list_unflushed_tenants: Box::new(move || {
             own_ingester.as_ref().map(|ingester| ingester.list_unflushed_tenants()).unwrap_or_default()
         }),
+        writes_blocks: deps.roles.writes_blocks(),
         cleanup_interval: deps.settings.compactor.cleanup_interval,
         registry: deps.registry.clone(),
     });
@@ -51,6 +52,7 @@ pub(super) async fn build(
         public: RouterBuilder::new().with_http_routes(admin.tenant_routes(deps.settings.tenancy())),
         guarded: admin
             .admin_api_routes(Arc::new(move || flamelake_ring::build_ring_report(&ring)))
+            .merge(flamelake_admin::query_list_routes(Arc::clone(&deps.broadcaster) as _))
             .merge(flamelake_web::admin_ui_routes()),
         members: RouterBuilder::new().with_grpc_service(Arc::clone(&deps.broadcaster).into_grpc_service()),
         ..Contribution::default()

@@ -1,6 +1,6 @@
 //! Counts the profiles and bytes of each service in a tenant's blocks. It reads no samples.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::ops::RangeInclusive;
 
 use flamelake_block::meta::BlockMeta;
@@ -14,19 +14,29 @@ use flamelake_object_storage::{Bucket, StorageError};
 use flamelake_runtime::yield_to_other_tasks;
 use tracing::warn;
 
+use super::tally::{Amount, ProfileCounts};
 use crate::changes::to_status;
 
 /// Roughly the maximum number of profile ids in memory while counting. A day with more profiles is counted in several time ranges.
 /// Duplicates of a profile have the same timestamp, so they fall into the same range and are still detected.
 const ROWS_MAX: u64 = 2_000_000;
 
-type Ids = HashSet<ProfileId>;
-
+/// The size in which each profile was pushed, by its id. A size of 0 is unknown.
 #[derive(Debug, Default)]
-pub(super) struct ProfileCounts {
-    pub(super) services: BTreeMap<String, u64>,
-    /// Whether the counts are only an estimate, because a block was damaged or missing.
-    pub(super) is_estimate: bool,
+pub(super) struct Sizes(HashMap<ProfileId, u32>);
+
+impl Sizes {
+    /// Rows with the same id are one profile. One copy can lack its size, if it was pushed before the switch to storage format 4.
+    fn add(&mut self, profiles: impl IntoIterator<Item = (ProfileId, u32)>) {
+        for (id, bytes) in profiles {
+            let known = self.0.entry(id).or_default();
+            *known = bytes.max(*known);
+        }
+    }
+
+    pub(super) fn total(&self) -> Amount {
+        Amount { profiles: self.0.len() as u64, bytes: self.0.values().map(|bytes| u64::from(*bytes)).sum() }
+    }
 }
 
 /// The rows of one service in a block, according to the catalog.
@@ -59,7 +69,7 @@ pub(super) fn list_blocks_of_day(state: &CatalogState, day: i64) -> Vec<&BlockMe
 }
 
 impl BlockCounter<'_> {
-    /// Counts the distinct profiles of a day by service. A profile that was pushed twice counts once, even if no merge has removed the
+    /// Counts the distinct profiles of a day and their sizes by service. A profile that was pushed twice counts once, even if no merge has removed the
     /// duplicate yet.
     pub(super) async fn count_profiles(
         &self,
@@ -67,7 +77,7 @@ impl BlockCounter<'_> {
         blocks: &[&BlockMeta],
         day: i64,
     ) -> Result<ProfileCounts, StatusError> {
-        let mut counts = BTreeMap::<String, u64>::new();
+        let mut counts = BTreeMap::<String, Amount>::new();
         let mut shards = BTreeMap::<_, Vec<&BlockMeta>>::new();
         let mut damaged = BTreeMap::new();
         // Group the blocks that can contain duplicates of the same profile. A block's shard is the subset of the tenant's services that it
@@ -86,12 +96,12 @@ impl BlockCounter<'_> {
             for part in 0..parts {
                 let [from, until] =
                     [part, part + 1].map(|part| TimestampMs(day * DAY_MS + DAY_MS * part / parts).to_ns().0);
-                let mut ids = BTreeMap::<String, Ids>::new();
+                let mut ids = BTreeMap::<String, Sizes>::new();
                 for block in blocks.iter().filter(|block| block.min_time_ns < until && from <= block.max_time_ns) {
                     match read_ids(self.bucket, tenant, block, [from, until - 1].map(TimestampNs)).await {
                         Ok(read) => {
                             for (service, more) in read {
-                                ids.entry(service).or_default().extend(more);
+                                ids.entry(service).or_default().add(more.0);
                             }
                         }
                         Err(
@@ -110,7 +120,7 @@ impl BlockCounter<'_> {
                     }
                 }
                 for (service, ids) in ids {
-                    *counts.entry(service).or_default() += ids.len() as u64;
+                    *counts.entry(service).or_default() += ids.total();
                 }
             }
         }
@@ -118,12 +128,12 @@ impl BlockCounter<'_> {
         for block in damaged.values().filter(|block| *days_of(block).start() == day) {
             let mut rest = block.profile_count();
             for ServiceRows { service, profiles, .. } in self.list_services(tenant, block).await? {
-                *counts.entry(service).or_default() += profiles;
+                counts.entry(service).or_default().profiles += profiles;
                 rest = rest.saturating_sub(profiles);
             }
-            *counts.entry(String::new()).or_default() += rest;
+            counts.entry(String::new()).or_default().profiles += rest;
         }
-        counts.retain(|_, count| *count > 0);
+        counts.retain(|_, count| count.profiles > 0);
         Ok(ProfileCounts { services: counts, is_estimate: !damaged.is_empty() })
     }
 
@@ -169,14 +179,14 @@ impl BlockCounter<'_> {
     }
 }
 
-/// Returns the ids of each service's profiles between two inclusive times.
+/// Returns the ids and sizes of each service's profiles between two inclusive times.
 pub(super) async fn read_ids(
     bucket: &Bucket,
     tenant: &TenantId,
     block: &BlockMeta,
     [from, to]: [TimestampNs; 2],
-) -> Result<BTreeMap<String, Ids>, ReadError> {
-    let mut ids = BTreeMap::<String, Ids>::new();
+) -> Result<BTreeMap<String, Sizes>, ReadError> {
+    let mut ids = BTreeMap::<String, Sizes>::new();
     let mut reader = BlockReader::open(bucket.clone(), tenant, block.ulid).await?;
     let parts = reader.meta().partitions.iter().filter(|part| part.min_time_ns <= to.0 && from.0 <= part.max_time_ns);
     let parts: Vec<_> = parts.map(|partition| partition.part).collect();
@@ -189,7 +199,7 @@ pub(super) async fn read_ids(
             let series: Vec<_> = (0..partition.series as u32).collect();
             reader
                 .read_profile_rows(part, &series, from, to, &mut |_, rows: &[ProfileRow]| {
-                    own.extend(rows.iter().map(|row| row.id))
+                    own.add(rows.iter().map(|row| (row.id, row.received_bytes)))
                 })
                 .await?;
             reader.evict_partition(part);

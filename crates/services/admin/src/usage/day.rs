@@ -36,12 +36,12 @@ impl BlockCounter<'_> {
             let all: Vec<_> = blocks.iter().copied().chain(&removed_blocks).collect();
             let counts = self.count_profiles(tenant, &all, day).await?;
             usage.may_lack_profiles |= counts.is_estimate || removed_blocks.len() < removed.len();
-            usage.set_stored(counts.services);
+            usage.set_stored(&counts);
         }
 
         let counts = self.count_profiles(tenant, blocks, day).await?;
-        usage.set_stored(counts.services);
-        let has_removed = usage.services.values().any(|service| service.removed_profiles > 0);
+        usage.set_stored(&counts);
+        let has_removed = usage.services.values().any(|service| service.profiles.removed > 0);
         usage.is_estimate = counts.is_estimate || (usage.is_estimate && has_removed);
         Ok(())
     }

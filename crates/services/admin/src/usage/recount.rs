@@ -52,7 +52,7 @@ impl AdminService {
         self.count_days(tenant, &meters, i64::MAX).await
     }
 
-    async fn flush(&self, tenant: &TenantId) -> Result<(), StatusError> {
+    pub(crate) async fn flush(&self, tenant: &TenantId) -> Result<(), StatusError> {
         self.deps.ingesters.confirm().await.map_err(|(_, error)| error)?;
         let ingesters = self.deps.ingesters.all_ingesters();
         try_join_all(ingesters.iter().map(|member| member.api.flush(Some(tenant.clone())))).await?;

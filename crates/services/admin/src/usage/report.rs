@@ -1,25 +1,20 @@
-//! Builds a month's usage report from the stored statements and the current usage counters.
+//! Builds a month's usage report from the stored statements and the current usage counters, or from the bills of a closed month.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::{ErrorCode, NamePattern, StatusError, TenantId, TenantLife};
-use flamelake_wire::admin::{ServiceUsageCounters, UsageRow};
+use flamelake_wire::admin::{UsageReport, UsageRow};
 use futures::future::try_join_all;
 use tracing::warn;
 
+use super::bill::{Bill, Charged, Grouping};
+use super::closed::{ClosedMonth, Closing};
 use super::meters::Meters;
-use super::statement::{FOLDER, Month, Statement, to_date};
+use super::statement::{FOLDER, Month, Statement};
 use crate::changes::{REQUESTS_AT_ONCE, to_status};
 use crate::service::AdminService;
 
 const ROWS_MAX: usize = 400_000;
-
-/// How the rows of a usage report are broken down within each tenant.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Grouping {
-    pub(crate) by_day: bool,
-    pub(crate) by_service: bool,
-}
 
 /// The audience of a usage report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +38,17 @@ impl<'a> ReportedTenants<'a> {
     }
 }
 
+/// What the bills of all tenants in one month have in common.
+#[derive(Debug)]
+pub(super) struct Period {
+    pub(super) month: Month,
+    /// `None` if the month is open. Only then are the other fields filled.
+    pub(super) closing: Option<Closing>,
+    /// The closed months that directly precede this one, the newest first. Their late usage belongs to this month.
+    pub(super) closed_before: Vec<(Month, Closing)>,
+    pub(super) meters: Meters,
+}
+
 /// Adds up the rows of all tenants for each day and service. The sums have the pattern in place of a tenant.
 pub(crate) fn add_up_tenants(pattern: &NamePattern, rows: Vec<UsageRow>) -> Vec<UsageRow> {
     let mut sums = BTreeMap::<_, UsageRow>::new();
@@ -50,6 +56,9 @@ pub(crate) fn add_up_tenants(pattern: &NamePattern, rows: Vec<UsageRow>) -> Vec<
         let sum = sums.entry((row.day, row.service)).or_default();
         sum.work.add(&row.work);
         sum.is_estimate |= row.is_estimate;
+        sum.is_bytes_estimate |= row.is_bytes_estimate;
+        sum.late_profiles += row.late_profiles;
+        sum.late_bytes += row.late_bytes;
         sum.stored_bytes += row.stored_bytes;
         sum.stored_byte_days += row.stored_byte_days;
     }
@@ -66,12 +75,12 @@ impl AdminService {
         tenants: ReportedTenants<'_>,
         reader: ReportAudience,
         grouping: Grouping,
-    ) -> Result<Vec<UsageRow>, StatusError> {
+    ) -> Result<UsageReport, StatusError> {
         let directory = &self.deps.directory;
         // Fail if the list of tenants is unreadable. The report needs that list to distinguish the current tenant from removed tenants with
         // the same name.
         directory.state.read().check()?;
-        let meters = self.read_meters(month.days(), tenants.only()).await?;
+        let period = self.read_period(month, tenants.only()).await?;
         let mut rows = Vec::new();
         let list_lives = |tenant: &TenantId| {
             let current = directory.life_of(tenant);
@@ -80,23 +89,15 @@ impl AdminService {
         };
         let lives: BTreeSet<TenantLife> = match tenants {
             ReportedTenants::Named(names) => names.iter().flat_map(list_lives).collect(),
-            ReportedTenants::Matching(pattern) => {
-                let stored = self.bucket.list_folders(&format!("{FOLDER}{month}/")).await.map_err(to_status)?;
-                stored
-                    .iter()
-                    .chain(meters.values().flat_map(|day| day.0.keys()))
-                    .filter_map(|key| TenantLife::parse(key))
-                    .filter(|life| pattern.matches(life.tenant.as_str()))
-                    .collect()
-            }
+            ReportedTenants::Matching(pattern) => self.list_lives_with_usage(&period, pattern).await?,
         };
         for some in lives.into_iter().collect::<Vec<_>>().chunks(REQUESTS_AT_ONCE) {
-            for (life, statement) in
-                some.iter().zip(try_join_all(some.iter().map(|life| self.read_statement(month, life))).await?)
-            {
-                let is_damaged = statement.is_none();
+            let bills = try_join_all(some.iter().map(|life| self.read_bill(&period, life))).await?;
+            for (life, bill) in some.iter().zip(bills) {
+                let is_damaged = bill.is_none();
                 let is_earlier_life = life.number < directory.life_of(&life.tenant).number;
-                let mut own = to_rows(life, month, statement.unwrap_or_default(), &meters, grouping);
+                let of_meters = || Bill::from_statement(life, month, Statement::default(), &period.meters);
+                let mut own = bill.unwrap_or_else(of_meters).into_rows(month, grouping);
                 // If the tenant's stored usage for the month is damaged, add an empty row, so that the tenant does not silently disappear
                 // from the report.
                 own.extend((is_damaged && own.is_empty()).then(UsageRow::default));
@@ -105,6 +106,7 @@ impl AdminService {
                     life: life.number,
                     is_earlier_life,
                     is_estimate: row.is_estimate || is_damaged,
+                    is_bytes_estimate: row.is_bytes_estimate || is_damaged,
                     ..row
                 }));
             }
@@ -115,7 +117,62 @@ impl AdminService {
                 ));
             }
         }
-        Ok(rows)
+        let closed_at_ms = period.closing.map(|closing| closing.at_ms);
+        Ok(UsageReport { month: month.to_string(), closed_at_ms, rows, ..UsageReport::default() })
+    }
+
+    pub(super) fn closed_month(&self, month: Month) -> ClosedMonth<'_> {
+        ClosedMonth { bucket: &self.bucket, month }
+    }
+
+    pub(super) async fn read_period(&self, month: Month, only: Option<&TenantId>) -> Result<Period, StatusError> {
+        let closing = self.closed_month(month).read_closing().await?;
+        let mut period = Period { month, closing, closed_before: Vec::new(), meters: Meters::new() };
+        if period.closing.is_none() {
+            period.meters = self.read_meters(month.days(), only).await?;
+            let mut earlier = month.previous();
+            while let Some(closing) = self.closed_month(earlier).read_closing().await? {
+                period.closed_before.push((earlier, closing));
+                earlier = earlier.previous();
+            }
+        }
+        Ok(period)
+    }
+
+    pub(super) async fn list_lives_with_usage(
+        &self,
+        period: &Period,
+        pattern: &NamePattern,
+    ) -> Result<BTreeSet<TenantLife>, StatusError> {
+        let mut keys: BTreeSet<String> = period.meters.values().flat_map(|day| day.0.keys().cloned()).collect();
+        if let Some(closing) = &period.closing {
+            keys.extend(closing.lives.iter().cloned());
+        } else {
+            let mut months = vec![period.month];
+            months.extend(period.closed_before.iter().map(|(month, _)| *month));
+            for month in months {
+                keys.extend(self.bucket.list_folders(&format!("{FOLDER}{month}/")).await.map_err(to_status)?);
+            }
+        }
+        let lives = keys.iter().filter_map(|key| TenantLife::parse(key));
+        Ok(lives.filter(|life| pattern.matches(life.tenant.as_str())).collect())
+    }
+
+    /// Returns `None` if the month is open and its statement is damaged.
+    pub(super) async fn read_bill(&self, period: &Period, life: &TenantLife) -> Result<Option<Bill>, StatusError> {
+        if let Some(closing) = &period.closing {
+            return self.closed_month(period.month).read_bill(closing, life).await.map(Some);
+        }
+        let Some(statement) = self.read_statement(period.month, life).await? else { return Ok(None) };
+        let mut bill = Bill::from_statement(life, period.month, statement, &period.meters);
+        let mut charged = Charged::default();
+        for (month, closing) in &period.closed_before {
+            charged.add(self.closed_month(*month).read_bill(closing, life).await?);
+            // If this statement is damaged, its late usage is charged once it has been repaired.
+            let statement = self.read_statement(*month, life).await?.unwrap_or_default();
+            bill.lines.extend(charged.take_late_lines(Bill::from_statement(life, *month, statement, &Meters::new())));
+        }
+        Ok(Some(bill))
     }
 
     /// Reads a tenant's stored usage for a month. Returns `None` if it is damaged, so that the other tenants are still reported.
@@ -132,44 +189,4 @@ impl AdminService {
             found => Ok(Some(found?.unwrap_or_default().1)),
         }
     }
-}
-
-fn to_rows(
-    life: &TenantLife,
-    month: Month,
-    mut statement: Statement,
-    meters: &Meters,
-    grouping: Grouping,
-) -> Vec<UsageRow> {
-    let last_counted = statement.days.iter().rfind(|(_, usage)| usage.has_stored_bytes).map(|(date, _)| date.clone());
-    let mut rows = BTreeMap::<_, UsageRow>::new();
-    let key = life.to_string();
-    for (day, date) in month.days().map(|day| (day, to_date(day).to_string())) {
-        let counted = statement.days.remove(&date).unwrap_or_default();
-        let mut usage = counted.clone();
-        if let Some(metered) =
-            meters.get(&day).and_then(|all| all.0.get(&key)).filter(|_| day >= statement.metered_before)
-        {
-            for own in usage.services.values_mut() {
-                own.metered = ServiceUsageCounters::default();
-            }
-            for (service, work) in metered {
-                usage.service(service).metered.add(work);
-            }
-        }
-        for (service, own) in usage.services {
-            let known = counted.services.get(&service).map_or(0, |counted| counted.metered.profiles);
-            let row = rows
-                .entry((grouping.by_day.then(|| date.clone()), grouping.by_service.then_some(service)))
-                .or_default();
-            let counted_profiles = (own.stored_profiles + own.removed_profiles).saturating_sub(own.restored_profiles);
-            let profiles = counted_profiles + own.metered.profiles.saturating_sub(known);
-            row.is_estimate |= own.metered.profiles != known || counted.is_estimate || counted.may_lack_profiles;
-            row.work.add(&ServiceUsageCounters { profiles, last_refusal: None, ..own.metered });
-            row.stored_byte_days += own.stored_bytes;
-            row.stored_bytes +=
-                if grouping.by_day || last_counted.as_ref() == Some(&date) { own.stored_bytes } else { 0 };
-        }
-    }
-    rows.into_iter().map(|((day, service), row)| UsageRow { day, service, ..row }).collect()
 }

@@ -3,7 +3,7 @@
 //! Once blocks are merged, counting their profiles cannot distinguish restored profiles from new ones. So a restore records in advance how
 //! many profiles it will add for each day and service. The next usage count marks that increase as restored.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flamelake_block::meta::BlockMeta;
@@ -14,6 +14,7 @@ use flamelake_runtime::boxed;
 
 use super::blocks::{BlockCounter, days_of, list_blocks_of_day, read_ids};
 use super::statement::{DayUsage, Month, Statement, to_date};
+use super::tally::{Amount, ProfileCounts};
 use crate::changes::to_status;
 use crate::directory::TenantDirectory;
 
@@ -56,7 +57,7 @@ impl RestoreBillingExempter {
                 ))
             };
             let mut gained = read_ids(source_bucket, source_tenant, block, times).await.map_err(failed)?;
-            gained.retain(|_, ids| !ids.is_empty());
+            gained.retain(|_, ids| ids.total().profiles > 0);
             if gained.is_empty() {
                 continue;
             }
@@ -68,7 +69,7 @@ impl RestoreBillingExempter {
                     usage.record_losses(stored);
                 }
                 for (service, ids) in &gained {
-                    usage.service(service).restoring_profiles += ids.len() as u64;
+                    usage.announce_restore(service, ids.total());
                 }
                 Ok(())
             };
@@ -99,36 +100,17 @@ impl RestoreBillingExempter {
         Ok(())
     }
 
-    async fn count_stored(&self, state: &CatalogState, day: i64) -> Result<BTreeMap<String, u64>, StatusError> {
+    async fn count_stored(&self, state: &CatalogState, day: i64) -> Result<ProfileCounts, StatusError> {
         let counter = BlockCounter { bucket: &self.directory.bucket, catalog: &self.catalog };
-        Ok(counter.count_profiles(&self.life.tenant, &list_blocks_of_day(state, day), day).await?.services)
+        counter.count_profiles(&self.life.tenant, &list_blocks_of_day(state, day), day).await
     }
 }
 
 impl DayUsage {
-    /// Records the profiles that the day has lost since its last count, so that they do not cancel out against profiles that a restore or a
-    /// push adds next. `stored` is the number of profiles per service that are in blocks now.
-    fn record_losses(&mut self, stored: &BTreeMap<String, u64>) {
-        // The keys of `self.services` can differ from the names in `stored`: long names are shortened, and services above the limit share
-        // one entry. `set_stored` applies these rules, so run it on a copy to get the new counts under matching keys.
-        let mut counted = self.clone();
-        counted.set_stored(stored.clone());
-        for (name, service) in &mut self.services {
-            let now = counted.services[name].stored_profiles;
-            // Fewer profiles are stored than at the last usage count, so record the difference as removed. If blocks are being removed
-            // right now, the count that follows their removal records it instead.
-            if now < service.stored_profiles && self.removal.is_none() {
-                service.removed_profiles += service.stored_profiles - now;
-                service.stored_profiles = now;
-            }
-            // The count may have grown since it was last recorded. Record only the profiles that an earlier restore was expected to add. The
-            // rest were pushed, and are recorded when the day is next counted.
-            service.stored_profiles += service.note_restored(now.saturating_sub(service.stored_profiles));
-            // Any profiles that are still expected now belong to an earlier restore that was interrupted. Reset their number, because that
-            // restore will not add them.
-            service.restoring_profiles = 0;
-        }
-        self.digest = 0;
+    fn announce_restore(&mut self, service: &str, expected: Amount) {
+        let usage = self.service(service);
+        usage.profiles.restoring += expected.profiles;
+        usage.received.restoring += expected.bytes;
     }
 }
 
@@ -136,26 +118,41 @@ impl DayUsage {
 mod tests {
     use super::*;
 
-    fn shop(count: u64) -> BTreeMap<String, u64> {
-        [("shop".to_owned(), count)].into()
+    /// Each profile has 100 bytes.
+    fn amount(profiles: u64) -> Amount {
+        Amount { profiles, bytes: 100 * profiles }
+    }
+
+    fn shop(profiles: u64) -> ProfileCounts {
+        ProfileCounts { services: [("shop".to_owned(), amount(profiles))].into(), is_estimate: false }
     }
 
     /// Simulates a restore that finds `stored` profiles and announces `restored` more.
     fn announce(usage: &mut DayUsage, stored: u64, restored: u64) {
         usage.record_losses(&shop(stored));
-        usage.service("shop").restoring_profiles += restored;
+        usage.announce_restore("shop", amount(restored));
     }
 
     fn bill(mut usage: DayUsage, stored: u64) -> u64 {
-        usage.set_stored(shop(stored));
+        usage.set_stored(&shop(stored));
         let service = usage.service("shop");
-        service.stored_profiles + service.removed_profiles - service.restored_profiles
+        assert_eq!(service.received.billed(), 100 * service.profiles.billed());
+        service.profiles.billed()
+    }
+
+    #[test]
+    fn a_block_that_is_damaged_for_a_time_is_billed_once() {
+        let mut usage = DayUsage::default();
+        usage.set_stored(&shop(10));
+        let without_sizes = [("shop".to_owned(), Amount { profiles: 10, bytes: 0 })];
+        usage.set_stored(&ProfileCounts { services: without_sizes.into(), is_estimate: true });
+        assert_eq!(bill(usage, 10), 10);
     }
 
     #[test]
     fn a_loss_that_no_count_has_seen_does_not_make_later_pushes_free() {
         let mut usage = DayUsage::default();
-        usage.set_stored(shop(10));
+        usage.set_stored(&shop(10));
         announce(&mut usage, 6, 4);
         assert_eq!(bill(usage, 10 + 3), 13);
     }

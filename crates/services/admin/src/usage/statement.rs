@@ -12,6 +12,7 @@ use flamelake_wire::moment::to_utc_date_time;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
+use super::tally::{Amount, ProfileCounts, ProfileFields, Tally};
 use crate::directory::TenantDirectory;
 
 pub(super) const FOLDER: &str = "admin/usage/";
@@ -38,6 +39,11 @@ impl Month {
 
     pub(crate) fn previous(self) -> Self {
         Self::from_day(self.0 - 1)
+    }
+
+    /// The first moment after the month, in Unix milliseconds.
+    pub(crate) fn end_ms(self) -> i64 {
+        (self.days().end() + 1) * DAY_MS
     }
 
     pub(super) fn days(self) -> RangeInclusive<i64> {
@@ -89,60 +95,57 @@ pub(super) struct PendingRemoval {
 }
 
 impl DayUsage {
-    /// Replaces the number of stored profiles of each service. A decrease is recorded as removed profiles, which remain billed.
-    pub(super) fn set_stored(&mut self, counts: BTreeMap<String, u64>) {
-        let mut before = BTreeMap::new();
-        for (name, service) in &mut self.services {
-            before.insert(name.clone(), std::mem::take(&mut service.stored_profiles));
+    /// Replaces what each service has in blocks. A decrease is recorded as removed, and remains billed.
+    pub(super) fn set_stored(&mut self, counts: &ProfileCounts) {
+        self.apply_counts(counts, Tally::set_stored);
+    }
+
+    /// See [`Tally::record_losses`].
+    pub(super) fn record_losses(&mut self, counts: &ProfileCounts) {
+        let is_removal_pending = self.removal.is_some();
+        self.apply_counts(counts, |tally, now| tally.record_losses(now, is_removal_pending));
+        self.digest = 0;
+    }
+
+    /// Calls `apply` for both tallies of each service, with the amount that is in blocks now.
+    fn apply_counts(&mut self, counts: &ProfileCounts, apply: impl Fn(&mut Tally, u64)) {
+        let mut by_key = BTreeMap::<String, Amount>::new();
+        for (name, amount) in &counts.services {
+            *by_key.entry(self.find_key(name).to_owned()).or_default() += *amount;
+            self.service(name);
         }
-        for (name, count) in counts {
-            self.service(&name).stored_profiles += count;
-        }
-        for (name, stored_before) in before {
-            let service = self.service(&name);
-            service.removed_profiles += stored_before.saturating_sub(service.stored_profiles);
-            service.note_restored(service.stored_profiles.saturating_sub(stored_before));
+        for (key, service) in &mut self.services {
+            let now = by_key.get(key).copied().unwrap_or_default();
+            apply(&mut service.profiles, now.profiles);
+            // The sizes in a damaged block are unknown. If they counted as removed, they would be billed again when the block is back.
+            let bytes = if counts.is_estimate { now.bytes.max(service.received.stored) } else { now.bytes };
+            apply(&mut service.received, bytes);
         }
     }
 
+    /// Long names are shortened, and the services above the limit share one entry.
+    fn find_key<'n>(&self, name: &'n str) -> &'n str {
+        let name = UsageMeter::truncate_service_name(name);
+        let has_room = self.services.len() < USAGE_SERVICES_PER_TENANT_MAX || self.services.contains_key(name);
+        if has_room { name } else { OVERFLOW_SERVICE_NAME }
+    }
+
     pub(super) fn service(&mut self, name: &str) -> &mut ServiceUsage {
-        let name = Some(UsageMeter::truncate_service_name(name))
-            .filter(|name| self.services.len() < USAGE_SERVICES_PER_TENANT_MAX || self.services.contains_key(*name));
-        self.services.entry(name.unwrap_or(OVERFLOW_SERVICE_NAME).to_owned()).or_default()
+        let key = self.find_key(name).to_owned();
+        self.services.entry(key).or_default()
     }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct ServiceUsage {
-    /// The number of profiles that were in blocks when the usage was last counted.
-    pub(super) stored_profiles: u64,
-    /// The number of profiles that a delete request or the retention had removed when the usage was last counted.
-    pub(super) removed_profiles: u64,
-    /// The number of stored or removed profiles that came from a backup. These profiles are not billed.
-    #[serde(default, skip_serializing_if = "is_zero")]
-    pub(super) restored_profiles: u64,
-    /// The number of profiles that a restore is expected to add. The restore sets it in advance, and it decreases as these profiles are
-    /// counted in blocks.
-    #[serde(default, skip_serializing_if = "is_zero")]
-    pub(super) restoring_profiles: u64,
+    #[serde(flatten, with = "ProfileFields")]
+    pub(super) profiles: Tally,
+    /// The size in which the profiles were pushed, as far as their blocks know it.
+    #[serde(default, skip_serializing_if = "Tally::is_empty")]
+    pub(super) received: Tally,
     pub(super) stored_bytes: u64,
     /// The values that the processes' usage counters had when the usage was last counted.
     pub(super) metered: ServiceUsageCounters,
-}
-
-impl ServiceUsage {
-    /// Marks up to `gained` newly counted profiles as restored from a backup, but no more than a restore is still expected to add. For
-    /// example, if 10 profiles are new and 7 are expected, 7 are marked. Returns the number that was marked.
-    pub(super) fn note_restored(&mut self, gained: u64) -> u64 {
-        let arrived = self.restoring_profiles.min(gained);
-        self.restoring_profiles -= arrived;
-        self.restored_profiles += arrived;
-        arrived
-    }
-}
-
-fn is_zero(count: &u64) -> bool {
-    *count == 0
 }
 
 impl TenantDirectory {

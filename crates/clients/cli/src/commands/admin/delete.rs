@@ -339,7 +339,9 @@ fn table(text: &str) -> anyhow::Result<String> {
         };
         let DeleteRequestStatus { id, selector, requested_at_ms, .. } = &row;
         let state = describe_state(row.state)[0];
-        writeln!(table, "{id}  {state:<9}  {:<19}  {selector}{kept}", show_time(*requested_at_ms))?;
+        let by = escape_controls(&row.requested_by);
+        let by = if by.is_empty() { String::new() } else { format!("  by {by}") };
+        writeln!(table, "{id}  {state:<9}  {:<19}  {selector}{by}{kept}", show_time(*requested_at_ms))?;
     }
     Ok(table)
 }

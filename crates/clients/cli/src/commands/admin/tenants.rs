@@ -19,7 +19,7 @@ use crate::output::rows::CliOutputFormat;
 use crate::output::terminal::{print_to_stderr, print_to_stdout};
 use crate::time;
 
-const COLUMNS: [&str; 9] = [
+const COLUMNS: [&str; 12] = [
     "tenant",
     "state",
     "stored_bytes",
@@ -29,6 +29,9 @@ const COLUMNS: [&str; 9] = [
     "queries_today",
     "title",
     "refused_now",
+    "plan",
+    "quota_used_bytes",
+    "monthly_quota_bytes",
 ];
 /// The shortest grace period that is accepted without `--yes`. A shorter one leaves too little time to notice a
 /// mistake.
@@ -55,7 +58,7 @@ enum Command {
     Show(Named),
     /// Create a tenant. If it already exists, update the given settings.
     Create(Settings),
-    /// Set limits or the title of a tenant.
+    /// Set limits, the plan or the title of a tenant.
     Set(Settings),
     /// Refuse the pushes and queries of a tenant. Its data stays.
     Suspend(Named),
@@ -78,12 +81,15 @@ struct Settings {
     /// Limits to set, such as retention_period=90d.
     #[arg(value_name = "LIMIT=VALUE")]
     limits: Vec<String>,
-    /// Reset a limit to its value in runtime-config.file, or else to its default. Can be repeated.
+    /// Reset a limit to its value in the plan or in runtime-config.file, or else to its default. Can be repeated.
     #[arg(long, value_name = "LIMIT")]
     unset: Vec<String>,
     /// Display name of the tenant.
     #[arg(long)]
     title: Option<String>,
+    /// Plan whose limits apply to the tenant. An empty name takes the plan away.
+    #[arg(long)]
+    plan: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -151,19 +157,25 @@ impl Tenants {
 
 impl Settings {
     fn to_body(&self) -> anyhow::Result<Value> {
-        let mut limits: BTreeMap<_, _> = self.unset.iter().map(|name| (name.clone(), Value::Null)).collect();
-        for pair in &self.limits {
-            let (name, value) = pair
-                .split_once('=')
-                .ok_or_else(|| ErrorWithExitCode::Usage(format!("{pair} has no value: write LIMIT=VALUE")))?;
-            limits.insert(name.trim().to_owned(), value.trim().into());
-        }
-        let label = limits.get("tenant_from_label").and_then(Value::as_str);
-        if let Some(warning) = label.and_then(flamelake_config::Limits::warn_of_tenant_label) {
-            print_to_stderr(&format!("warning: {warning}"));
-        }
-        Ok(json!(TenantPatch { title: self.title.clone(), limits }))
+        let limits = parse_limits(&self.limits, &self.unset)?;
+        Ok(json!(TenantPatch { title: self.title.clone(), plan: self.plan.clone(), limits }))
     }
+}
+
+/// Parses the arguments `LIMIT=VALUE`. The limits in `unset` get the value `null`.
+pub(super) fn parse_limits(pairs: &[String], unset: &[String]) -> anyhow::Result<BTreeMap<String, Value>> {
+    let mut limits: BTreeMap<_, _> = unset.iter().map(|name| (name.clone(), Value::Null)).collect();
+    for pair in pairs {
+        let (name, value) = pair
+            .split_once('=')
+            .ok_or_else(|| ErrorWithExitCode::Usage(format!("{pair} has no value: write LIMIT=VALUE")))?;
+        limits.insert(name.trim().to_owned(), value.trim().into());
+    }
+    let label = limits.get("tenant_from_label").and_then(Value::as_str);
+    if let Some(warning) = label.and_then(flamelake_config::Limits::warn_of_tenant_label) {
+        print_to_stderr(&format!("warning: {warning}"));
+    }
+    Ok(limits)
 }
 
 impl Remove {

@@ -17,8 +17,18 @@ use crate::output::terminal::{print_to_stderr, print_to_stdout};
 use crate::target::token_or_file;
 use crate::time;
 
-const COLUMNS: [&str; 9] =
-    ["name", "state", "tenants", "rights", "source", "expires_at_ms", "last_used_at_ms", "last_used_from", "id"];
+const COLUMNS: [&str; 10] = [
+    "name",
+    "state",
+    "tenants",
+    "rights",
+    "source",
+    "expires_at_ms",
+    "last_used_at_ms",
+    "last_used_from",
+    "id",
+    "created_by",
+];
 /// Minimum length of a user-supplied token. A shorter token could be recovered from its hash by brute force.
 const SECRET_BYTES_MIN: usize = 32;
 

@@ -3,15 +3,19 @@
 use anyhow::Context as _;
 use axum::http::Method;
 use clap::Args;
+use flamelake_config::ByteSize;
 use flamelake_model::{NamePattern, TenantSelector};
+use flamelake_wire::billing::{MonthClosing, Quota, QuotaState};
 use futures::stream::{self, StreamExt as _};
+use serde::Deserialize as _;
 use serde_json::Value;
 
 use super::api::{Api, ApiArgs};
 use crate::output::rows::CliOutputFormat;
 use crate::output::terminal::print_to_stderr;
+use crate::time::format_utc;
 
-const FIGURES: [&str; 12] = [
+const FIGURES: [&str; 16] = [
     "profiles",
     "bytes",
     "stored_bytes",
@@ -24,12 +28,17 @@ const FIGURES: [&str; 12] = [
     "refused",
     "life",
     "is_earlier_life",
+    "is_bytes_estimate",
+    "late_profiles",
+    "late_bytes",
+    "is_closed",
 ];
 const RECOUNTS_AT_ONCE: usize = 8;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   flamelake admin usage --month last --output csv
+  flamelake admin usage --month last --close     make the month final
   flamelake admin usage --tenant acme --by day,service
   flamelake admin usage --tenant '~ns-pr-*'      add up the tenants of a pattern")]
 pub(crate) struct Usage {
@@ -39,9 +48,13 @@ pub(crate) struct Usage {
     /// Break down each tenant's usage by day, by service, or both. With `tenant`, list the tenants of a pattern one by one.
     #[arg(long, value_delimiter = ',', value_parser = ["day", "service", "tenant"], ignore_case = true)]
     by: Vec<String>,
-    /// Skip the exact count of the newest profiles, which takes time. Their number is then an estimate.
+    /// Skip the exact count of the newest profiles, which takes time. Their number and their bytes are then estimates.
     #[arg(long)]
     quick: bool,
+    /// Close the month for all tenants first, so that its report never changes. This cannot be undone. Profiles that arrive later are
+    /// billed in the next open month.
+    #[arg(long, conflicts_with = "quick")]
+    close: bool,
     #[command(flatten)]
     api: ApiArgs,
 }
@@ -52,10 +65,15 @@ impl Usage {
         let by = self.by.join(",").to_ascii_lowercase();
         let tenant = self.api.target.tenant.as_deref();
         let params = [("month", Some(&*self.month)), ("by", Some(&*by)), ("tenant", tenant)];
+        if self.close {
+            close(&api, &self.month, tenant).await?;
+        }
         // Request the usage report once before the slow count of the newest profiles, so that an invalid month fails early.
         let mut report = api.get(&["usage"], &params).await?;
         let mut counted = Ok(());
-        if !self.quick {
+        let is_closed = !report["closed_at_ms"].is_null();
+        // A server of release 0.8.0 does not send the field, and answers only operators.
+        if !self.quick && !is_closed && report["may_recount"] != false {
             counted = recount(&api, tenant).await;
             report = api.get(&["usage"], &params).await?;
         }
@@ -69,6 +87,10 @@ impl Usage {
                 .sum::<u64>()
                 .into();
             row["month"] = month.clone();
+            row["is_closed"] = is_closed.into();
+        }
+        if let Ok(quota) = Quota::deserialize(&report["quota"]) {
+            print_to_stderr(&describe_quota(quota));
         }
         if report["rows"].as_array().is_some_and(Vec::is_empty) && self.api.output == CliOutputFormat::Table {
             print_to_stderr(&format!("no usage is recorded for {}", month.as_str().unwrap_or_default()));
@@ -84,6 +106,35 @@ impl Usage {
         counted.context(
             "some rows of the usage report are estimates, because the exact count of the newest profiles failed. Try again, or use --quick to accept estimates",
         )
+    }
+}
+
+async fn close(api: &Api, month: &str, tenant: Option<&str>) -> anyhow::Result<()> {
+    let mut month = month.to_owned();
+    loop {
+        let answer =
+            api.call(Method::POST, &["usage", "close"], &[("month", Some(&month)), ("tenant", tenant)], None).await?;
+        let progress = MonthClosing::deserialize(answer)?;
+        if let Some(at_ms) = progress.closed_at_ms {
+            print_to_stderr(&format!("{} was closed at {}", progress.month, format_utc(at_ms)));
+            return Ok(());
+        }
+        print_to_stderr(&format!("tenants left to count: {}", progress.tenants_left));
+        month = progress.month;
+    }
+}
+
+fn describe_quota(quota: Quota) -> String {
+    let [used, limit] = [quota.used_bytes, quota.limit_bytes].map(|bytes| ByteSize(bytes).to_rounded_text());
+    let reset = format_utc(quota.resets_at_ms);
+    match quota.state {
+        QuotaState::Ok => format!("{used} of the monthly quota of {limit} are used"),
+        QuotaState::Warning => {
+            format!("warning: {used} of the monthly quota of {limit} are used, and it resets at {reset}")
+        }
+        QuotaState::Exhausted => {
+            format!("the monthly quota of {limit} is used up, and pushes are refused until {reset}")
+        }
     }
 }
 
