@@ -1,26 +1,28 @@
 // The pages for operators. They make no query of profiles, so every process can serve them.
 
-import { useReducer } from 'react';
 import { createRoot } from 'react-dom/client';
 import { useActivities } from '../data/activity';
-import { useToken } from '../data/auth';
+import { useCallerNumber, watchCaller } from '../data/auth';
 import { forget } from '../data/use-query';
 import '../styles/all.css';
 import { Icon } from '../ui/icons';
 import { applyStoredTheme, useTheme } from '../ui/theme';
 import { Members } from './members';
+import { Plans } from './plans';
+import { Queries } from './queries';
 import { Refused, Tenant, Tenants } from './tenants';
 
 const VIEWS = [
   { name: 'tenants', text: 'Tenants', View: Tenants },
+  { name: 'plans', text: 'Plans', View: Plans },
   { name: 'refused', text: 'Refused', View: Refused },
+  { name: 'queries', text: 'Queries', View: Queries },
   { name: 'members', text: 'Members', View: Members },
 ];
 
 function Admin() {
   const [theme, toggleTheme] = useTheme();
-  const [, render] = useReducer((count: number) => count + 1, 0);
-  useToken();
+  const caller = useCallerNumber();
   const busy = useActivities().length > 0;
   const params = new URLSearchParams(location.search);
   const tenant = params.get('tenant');
@@ -45,15 +47,7 @@ function Admin() {
           ))}
         </nav>
         <span className="spacer" />
-        <button
-          type="button"
-          className="button quiet"
-          aria-label="Refresh"
-          onClick={() => {
-            forget();
-            render();
-          }}
-        >
+        <button type="button" className="button quiet" aria-label="Refresh" onClick={forget}>
           <Icon name="refresh" />
         </button>
         <button
@@ -65,7 +59,7 @@ function Admin() {
           <Icon name={theme === 'dark' ? 'sun' : 'moon'} />
         </button>
       </header>
-      <main aria-busy={busy}>
+      <main key={caller} aria-busy={busy}>
         <h1 className={tenant ? undefined : 'sr-only'}>{tenant || 'Operate Flamelake'}</h1>
         {tenant ? <Tenant tenant={tenant} month={params.get('month') ?? ''} /> : <current.View />}
       </main>
@@ -74,4 +68,5 @@ function Admin() {
 }
 
 applyStoredTheme();
+watchCaller();
 createRoot(document.getElementById('root')!).render(<Admin />);

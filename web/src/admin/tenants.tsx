@@ -5,6 +5,7 @@ import { dateTime } from '../data/time';
 import { formatCount, formatValue } from '../data/units';
 import { Notice } from '../ui/notice';
 import { SortedTable, type Column } from '../ui/sorted-table';
+import { QUOTA_WARNING, ShareOfLimit } from '../views/quota';
 import Usage from '../views/usage';
 import { Loaded } from './loaded';
 import type { ListedToken, RefusedSender, Removal, SenderList, TenantList, TenantRow, TokenList } from '../data/wire';
@@ -13,17 +14,6 @@ const NEARLY_FULL = 0.9;
 const DAY_SECONDS = 86_400;
 const partOf = ({ stored_bytes: stored, max_stored_bytes: max }: TenantRow): number | null =>
   max && stored !== null ? stored / max : null;
-
-function StoredLimit({ row }: { row: TenantRow }) {
-  const part = partOf(row);
-  if (!row.max_stored_bytes) return '–';
-  return (
-    <span className={(part ?? 0) >= NEARLY_FULL ? 'bad' : undefined}>
-      {part !== null && `${formatCount(Math.floor(part * 100))} % of `}
-      {formatValue(row.max_stored_bytes, 'bytes')}
-    </span>
-  );
-}
 
 const TENANTS: Column<TenantRow>[] = [
   {
@@ -36,8 +26,22 @@ const TENANTS: Column<TenantRow>[] = [
     ),
   },
   { title: 'State', value: (row) => row.state },
+  { title: 'Plan', value: (row) => row.plan },
   { title: 'Stored', unit: 'bytes', value: (row) => row.stored_bytes },
-  { title: 'Storage limit', unit: 'count', value: partOf, show: (row) => <StoredLimit row={row} /> },
+  {
+    title: 'Storage limit',
+    unit: 'count',
+    value: partOf,
+    show: (row) => <ShareOfLimit used={row.stored_bytes} limit={row.max_stored_bytes} warnFrom={NEARLY_FULL} />,
+  },
+  {
+    title: 'Quota',
+    unit: 'count',
+    value: ({ quota_used_bytes: used, monthly_quota_bytes: limit }) => (limit && used !== null ? used / limit : null),
+    show: (row) => (
+      <ShareOfLimit used={row.quota_used_bytes} limit={row.monthly_quota_bytes} warnFrom={QUOTA_WARNING} />
+    ),
+  },
   {
     title: 'Retention',
     unit: 'count',
@@ -64,6 +68,7 @@ const TOKENS: Column<ListedToken>[] = [
   { title: 'Expires', unit: 'time', value: (token) => token.expires_at_ms ?? null },
   { title: 'Last used', unit: 'time', value: (token) => token.last_used_at_ms },
   { title: 'From', value: (token) => token.last_used_from },
+  { title: 'Created by', value: (token) => token.created_by ?? '' },
 ];
 const SENDERS: Column<RefusedSender>[] = [
   { title: 'Token', value: (sender) => sender.token || '(none or unknown)' },
@@ -77,8 +82,8 @@ const SENDERS: Column<RefusedSender>[] = [
 function TenantTable({ tenants }: { tenants: TenantRow[] }) {
   const [text, setText] = useState('');
   const rows = useMemo(() => {
-    const found = tenants.filter(({ tenant, title }) =>
-      `${tenant} ${title}`.toLowerCase().includes(text.trim().toLowerCase()),
+    const found = tenants.filter(({ tenant, title, plan }) =>
+      `${tenant} ${title} ${plan}`.toLowerCase().includes(text.trim().toLowerCase()),
     );
     return found.sort(
       (a, b) => Number(!a.refused_now) - Number(!b.refused_now) || (b.stored_bytes ?? 0) - (a.stored_bytes ?? 0),

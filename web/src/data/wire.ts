@@ -41,10 +41,17 @@ export interface components {
         AlertExplanation: {
             /** @description The id of the finding that coincides with the alert. It can be empty. */
             finding: string;
+            ranking?: components["schemas"]["ChangeRanking"] | null;
+            tenant?: string;
             /** @description The service. Empty if the labels fit none. */
             service: string;
             /** @description One sentence of plain text. */
             text: string;
+        };
+        ChangeRanking: {
+            changes: { since_ms?: number | null; text?: string; to: components["schemas"]["Destination"] }[];
+            since_ms: number;
+            summary?: string;
         };
         /** @description What the webhooks of Alertmanager and Grafana post. Other fields are ignored. */
         AlertGroup: {
@@ -278,6 +285,7 @@ export interface components {
             same_work: components["schemas"]["SameWork"];
         };
         ChangeList: {
+            next_before?: number | null;
             /** @description The changes, newest first. */
             changes: components["schemas"]["AdminChange"][];
         };
@@ -707,6 +715,8 @@ export interface components {
              * @description When it ends, or `null` if it lasts until it is undone.
              */
             until_ms: number | null;
+            for_good?: boolean;
+            environment?: string;
         };
         /** @description A kind of request whose cost grew evenly in all its code. The cause can be more requests or slower code. */
         Doubt: {
@@ -940,6 +950,8 @@ export interface components {
             version: string;
             /** @description For advice, the details of the waste. */
             waste?: components["schemas"]["Waste"] | null;
+            path?: string[];
+            environment?: { [key: string]: string };
         };
         /** @description The values of a small chart. */
         FindingChart: {
@@ -1454,6 +1466,7 @@ export interface components {
             total: components["schemas"]["Amount"];
         };
         ListedToken: {
+            created_by?: string;
             /** Format: int64 */
             created_at_ms?: number;
             /** Format: int64 */
@@ -1874,6 +1887,24 @@ export interface components {
             /** Format: uint64 */
             samples: number;
         };
+        OwnReceiver: {
+            changed_at_ms: number;
+            changed_by: string;
+            format: string;
+            kinds: string[];
+            name: string;
+            problem: string;
+        };
+        OwnReceiverList: {
+            allowed_hosts: string[];
+            known_kinds: string[];
+            receivers: components["schemas"]["OwnReceiver"][];
+        };
+        OwnReceiverRequest: {
+            format?: string;
+            kinds?: string[];
+            url?: string;
+        };
         /** @description What one receiver has answered. */
         ReceiverAnswer: {
             /** @description The status and the start of the body, or why there is no response. */
@@ -2130,6 +2161,26 @@ export interface components {
             /** @description Identifies the token to revoke if several tokens have the same name. Give the complete list of tenants that the token may access, separated by commas. */
             tenants?: string | null;
         };
+        ListedQuery: {
+            bytes_read: number;
+            caller: string;
+            from_ms: number | null;
+            id: string;
+            method: string;
+            querier: string;
+            queued_ms: number;
+            rows_read: number;
+            running_ms: number;
+            selector: string;
+            started_at_ms: number;
+            state: string;
+            tenant: string;
+            until_ms: number | null;
+        };
+        QueryList: {
+            queries: components["schemas"]["ListedQuery"][];
+            unanswered: string[];
+        };
         /** @description The members of a cluster. */
         RingReport: {
             /** Format: uint64 */
@@ -2344,6 +2395,9 @@ export interface components {
             title?: string | null;
         };
         TenantRow: {
+            plan: string;
+            monthly_quota_bytes: number;
+            quota_used_bytes: number | null;
             /** Format: uint64 */
             bytes_today: number;
             /**
@@ -2478,7 +2532,14 @@ export interface components {
             /** @description The change of the function's cost after correcting for more or fewer requests. It is untested, so it may be due to chance. */
             same_work: components["schemas"]["SameWork"];
         };
+        Plan: { name: string; limits: { [key: string]: string }; tenants: number };
+        PlanList: { plans: components["schemas"]["Plan"][] };
+        Quota: { used_bytes: number; limit_bytes: number; resets_at_ms: number; state: "ok" | "warning" | "exhausted" };
         UsageReport: {
+            closed_at_ms?: number | null;
+            may_recount: boolean;
+            plan?: string | null;
+            quota?: components["schemas"]["Quota"] | null;
             /** @description The tenant's limits. They are included only if the request names one tenant. */
             limits?: components["schemas"]["Limit"][] | null;
             month: string;
@@ -2486,6 +2547,9 @@ export interface components {
         };
         /** @description The usage counters of one service. Usage that belongs to no single service is listed under an empty service name. */
         UsageRow: {
+            is_bytes_estimate: boolean;
+            late_bytes: number;
+            late_profiles: number;
             /**
              * Format: uint64
              * @description The uncompressed size of the acknowledged profiles.
@@ -2619,6 +2683,7 @@ export interface components {
         };
         "adhocprofiles.v1.AdHocProfilesDiffResponse": {
             flamebearerProfile?: string;
+            profileType?: string;
             profileTypes?: string[];
             stacks?: string;
         };
@@ -3299,6 +3364,9 @@ export type PutParameters = components['schemas']['PutParameters'];
 export type Reading = components['schemas']['Reading'];
 export type ReadingsParameters = components['schemas']['ReadingsParameters'];
 export type Receipt = components['schemas']['Receipt'];
+export type OwnReceiver = components['schemas']['OwnReceiver'];
+export type OwnReceiverList = components['schemas']['OwnReceiverList'];
+export type OwnReceiverRequest = components['schemas']['OwnReceiverRequest'];
 export type ReceiverAnswer = components['schemas']['ReceiverAnswer'];
 export type ReceiverTest = components['schemas']['ReceiverTest'];
 export type Refusal = components['schemas']['Refusal'];
@@ -3315,6 +3383,8 @@ export type Report = components['schemas']['Report'];
 export type RequestIds = components['schemas']['RequestIds'];
 export type Restart = components['schemas']['Restart'];
 export type RevokeParameters = components['schemas']['RevokeParameters'];
+export type ListedQuery = components['schemas']['ListedQuery'];
+export type QueryList = components['schemas']['QueryList'];
 export type RingReport = components['schemas']['RingReport'];
 export type RuntimeWork = components['schemas']['RuntimeWork'];
 export type SameWork = components['schemas']['SameWork'];
@@ -3343,6 +3413,9 @@ export type TracePart = components['schemas']['TracePart'];
 export type TraceReport = components['schemas']['TraceReport'];
 export type TroubleKind = components['schemas']['TroubleKind'];
 export type UntestedFunction = components['schemas']['UntestedFunction'];
+export type Plan = components['schemas']['Plan'];
+export type PlanList = components['schemas']['PlanList'];
+export type Quota = components['schemas']['Quota'];
 export type UsageReport = components['schemas']['UsageReport'];
 export type UsageRow = components['schemas']['UsageRow'];
 export type Verdict = components['schemas']['Verdict'];

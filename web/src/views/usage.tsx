@@ -2,16 +2,25 @@
 
 import { useState, type ReactNode } from 'react';
 import { get } from '../data/api';
+import { dateTime } from '../data/time';
 import { formatCount, formatValue } from '../data/units';
 import { useQuery } from '../data/use-query';
 import type { Limit, UsageReport, UsageRow as Row } from '../data/wire';
 import { Notice } from '../ui/notice';
 import { SortedTable, type Column } from '../ui/sorted-table';
+import { AuditTrail } from './audit-trail';
+import { QuotaNotice } from './quota';
 
-const SOURCES: Record<string, string> = { api: 'admin API', file: 'runtime-config.file', default: 'default' };
+const SOURCES: Record<string, string> = {
+  api: 'admin API',
+  plan: 'plan',
+  file: 'runtime-config.file',
+  default: 'default',
+};
 const USUAL_LIMITS = [
   'ingestion_rate_mb',
   'max_stored_bytes',
+  'monthly_quota_bytes',
   'retention_period',
   'max_global_series_per_tenant',
   'max_services_per_tenant',
@@ -28,7 +37,19 @@ const FIGURES: Column<Row>[] = [
       </span>
     ),
   },
-  { title: 'Received', unit: 'bytes', value: (row) => row.bytes },
+  {
+    title: 'Received',
+    unit: 'bytes',
+    value: (row) => row.bytes,
+    show: (row) => (
+      <span title={row.is_bytes_estimate ? 'An estimate, counted on arrival' : undefined}>
+        {formatValue(row.bytes, 'bytes')}
+        {row.late_bytes > 0 && (
+          <span className="muted"> ({formatValue(row.late_bytes, 'bytes')} of closed months)</span>
+        )}
+      </span>
+    ),
+  },
   { title: 'Stored', unit: 'bytes', value: (row) => row.stored_bytes || null },
   { title: 'Queries', unit: 'count', value: (row) => row.queries || null },
   { title: 'Query time', unit: 'ms', value: (row) => row.query_ms || null },
@@ -51,7 +72,10 @@ function limitText({ name, value }: Limit): string {
 const LIMITS: Column<Limit>[] = [
   { title: 'Limit', value: (limit) => limit.name },
   { title: 'Value', value: (limit) => limit.value, show: limitText },
-  { title: 'Set by', value: ({ source, line }) => SOURCES[source] + (line?.startsWith('~') ? `, ${line}` : '') },
+  {
+    title: 'Set by',
+    value: ({ source, line }) => SOURCES[source] + (source === 'plan' || line?.startsWith('~') ? `, ${line}` : ''),
+  },
 ];
 
 /** This month and the twelve before it, in UTC. */
@@ -106,6 +130,7 @@ export default function Usage({ tenant, month, chooseMonth, isOperator = false, 
   ];
   return (
     <>
+      {total.quota && <QuotaNotice quota={total.quota} />}
       <SortedTable
         title="Usage"
         rows={total.rows}
@@ -122,7 +147,13 @@ export default function Usage({ tenant, month, chooseMonth, isOperator = false, 
             <option key={each}>{each}</option>
           ))}
         </select>
-        <span className="muted">Days are in UTC. An exact count of profiles and stored bytes is made each day.</span>
+        {total.plan && <span>Plan: {total.plan}</span>}
+        <span className="muted">
+          Days are in UTC.{' '}
+          {total.closed_at_ms
+            ? `This month was closed on ${dateTime(total.closed_at_ms)}, and no longer changes.`
+            : 'An exact count of profiles and bytes is made each day.'}
+        </span>
       </SortedTable>
       {total.limits && <Limits limits={total.limits} showsAll={showsAll} setShowsAll={setShowsAll} />}
       {total.rows.length > 0 && (
@@ -141,6 +172,7 @@ export default function Usage({ tenant, month, chooseMonth, isOperator = false, 
           empty=""
         />
       )}
+      {total.limits && <AuditTrail tenant={tenant} />}
     </>
   );
 }
