@@ -3,6 +3,7 @@
 //! The path is resolved once per partition, in one pass over the function tree. After that, testing a stack takes one lookup of its
 //! function node. Names are compared only along the path.
 
+use flamelake_frame_names::position::SourceLineInFunction;
 use flamelake_symbols::SymbolSource;
 
 /// A call-site filter that has been resolved against the function tree of one partition.
@@ -30,8 +31,11 @@ impl CallSite {
             matched[node as usize] = match above {
                 -1 => -1,
                 _ if above == whole => whole,
-                _ if symbols.name(symbols.function_node_name(node)) == path[above as usize] => above + 1,
-                _ => -1,
+                _ => match find_called_function(symbols.name(symbols.function_node_name(node))) {
+                    None => above,
+                    Some(function) if function == path[above as usize] => above + 1,
+                    Some(_) => -1,
+                },
             };
         }
         Self::Below(matched.into_iter().map(|count| count == whole).collect())
@@ -65,5 +69,14 @@ impl CallSite {
     /// Whether the filter rejects every stack.
     pub(crate) fn rejects_all(&self) -> bool {
         matches!(self, Self::Below(below) if !below.contains(&true))
+    }
+}
+
+/// Returns the function that a frame stands for. In a query for lines, frames are positions within functions. Those that only mark an
+/// inlined call are not a step of the call path, so they have no function.
+fn find_called_function(frame: &str) -> Option<&str> {
+    match SourceLineInFunction::decode_from_frame_name(frame) {
+        Some(position) => position.inlined.is_empty().then_some(position.function),
+        None => Some(frame),
     }
 }
