@@ -3,6 +3,7 @@
 
 pub(crate) mod query;
 mod datadog;
+mod upload;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -122,8 +123,11 @@ impl Distributor {
                 )
             })?;
         let bytes = body.len() as u64;
-        let DecodedRequestBody { series, idle, skipped, warnings, .. } =
-            self.decode_body(tenant, source, format, content_type, body, &limits).await?;
+        let mut decoded = self.decode_body(tenant, source, format, content_type, body, &limits).await?;
+        if let Some(file_name) = query::find(parts.uri.query().unwrap_or_default(), "fileName") {
+            upload::apply_file_rules(&mut decoded, &file_name);
+        }
+        let DecodedRequestBody { series, idle, skipped, warnings, .. } = decoded;
         let stored: usize = series.iter().map(|series| series.profiles.len()).sum();
         let mut request = match &split_by {
             Some(outer) => self.split(sender, outer, series, idle).await,

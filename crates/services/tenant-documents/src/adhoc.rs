@@ -92,6 +92,7 @@ impl AdHocProfiles {
         let get = self.clone();
         let list = self.clone();
         let diff = self.clone();
+        let delete = self.clone();
         RpcRouter::new()
             .with_unary_method(UPLOAD, MethodIdempotence::No, move |context, request| {
                 let profiles = upload.clone();
@@ -120,6 +121,14 @@ impl AdHocProfiles {
                 move |context, request| {
                     let profiles = diff.clone();
                     async move { profiles.diff(context.tenants.require_single_tenant(WHAT)?, request).await }
+                },
+            )
+            .with_unary_method(
+                "/adhocprofiles.v1.AdHocProfileService/Delete",
+                MethodIdempotence::No,
+                move |context, request| {
+                    let profiles = delete.clone();
+                    async move { profiles.delete(context.tenants.require_single_tenant(WHAT)?, request).await }
                 },
             )
     }
@@ -170,6 +179,15 @@ impl AdHocProfiles {
         Ok(v1::AdHocProfilesListResponse { profiles })
     }
 
+    async fn delete(
+        &self,
+        tenant: &TenantId,
+        request: v1::AdHocProfilesDeleteRequest,
+    ) -> Result<v1::AdHocProfilesDeleteResponse, StatusError> {
+        self.store.delete(tenant, &request.id).await?;
+        Ok(v1::AdHocProfilesDeleteResponse {})
+    }
+
     async fn diff(
         &self,
         tenant: &TenantId,
@@ -181,27 +199,21 @@ impl AdHocProfiles {
         let left = self.read(left, &request.stacks).await?;
         let right = self.read(right, &request.stacks).await?;
         let work = move || {
-            let shared: Vec<String> = left
-                .iter()
-                .map(|one| one.api_name.clone())
-                .filter(|api_name| right.iter().any(|two| two.api_name == *api_name))
-                .collect();
+            let mut shared = left;
+            shared.retain(|one| right.iter().any(|two| two.api_name == one.api_name));
             if shared.is_empty() {
                 return Err(StatusError::invalid_argument(
                     "cannot compare the uploads: the two files have no profile type in common",
                 ));
             }
-            let wanted = request.profile_type.filter(|api_name| !api_name.is_empty());
-            let of = |types: &[TypeTree]| {
-                let api_name = wanted.as_ref().unwrap_or(&shared[0]);
-                trees::choose(types, Some(api_name)).cloned()
-            };
-            let left = of(&left)?;
-            let right = of(&right)?;
+            let wanted = request.profile_type.as_deref().filter(|api_name| !api_name.is_empty());
+            let left = trees::choose(&shared, wanted)?;
+            let right = trees::choose(&right, Some(&left.api_name))?;
             let graph = FlameGraphDiff::new(&left.tree, &right.tree, nodes.0)?;
             let document = json(&FlamebearerDocument::from_diff(graph.into(), &left.profile_type))?;
             Ok(v1::AdHocProfilesDiffResponse {
-                profile_types: shared,
+                profile_type: left.api_name.clone(),
+                profile_types: shared.iter().map(|one| one.api_name.clone()).collect(),
                 flamebearer_profile: document,
                 stacks: request.stacks,
             })

@@ -49,7 +49,7 @@ pub use detect::{
 };
 pub use flamelake_pprof::Counters;
 pub use format::ProfileFileFormat;
-pub use pprof::{UNDECLARED_DELTA, are_cumulative_in_go, infer_name_label, is_average_aggregation};
+pub use pprof::{UNDECLARED_DELTA, are_cumulative_in_go, infer_name_label, is_average_aggregation, refine_name_label};
 pub use series::{DecodedRequestBody, IncomingSeries, ProfileContent, RefusedProfiles, UnvalidatedProfile};
 pub use text_type::is_short_profile_type_name;
 pub use unpack::{decompress, is_compressed};

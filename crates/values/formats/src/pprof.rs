@@ -68,6 +68,17 @@ pub fn infer_name_label(uncompressed_pprof: &[u8]) -> Result<String, DecodeError
     Ok(parts(uncompressed_pprof)?.name(None))
 }
 
+/// Returns the `__name__` of a profile that a user has given as a file. Go's mutex and block profiles look the same, so `hint` decides
+/// between them. It is the name of the file, or the kind that the user has stated.
+pub fn refine_name_label<'a>(inferred: &'a str, hint: &str) -> &'a str {
+    let hint = hint.to_ascii_lowercase();
+    match inferred {
+        "mutex" if hint.contains("block") && !hint.contains("mutex") => "block",
+        "" => "profile",
+        name => name,
+    }
+}
+
 /// Moves a profile's timestamp from the end of the profiled interval to its start, if `is_late(time_ns, duration_ns)` returns true.
 pub(crate) fn move_to_start(message: &mut Vec<u8>, is_late: impl Fn(i64, i64) -> bool) -> Result<(), DecodeError> {
     let ProfileFields { time_ns, duration_ns, .. } = parts(message)?;

@@ -20,7 +20,7 @@ use flamelake_api::push::v1::PushRequest;
 use flamelake_client::{CallError, Client, push, retry_transient};
 use flamelake_formats::{
     FormatDetectionError, ProfileFileFormat, UNSUPPORTED_APPLE_INSTRUMENTS_FORMAT_ERROR, decompress,
-    detect_unsupported_compressed_profile, infer_name_label, is_compressed,
+    detect_unsupported_compressed_profile, infer_name_label, is_compressed, refine_name_label,
 };
 use flamelake_model::label_name;
 use flamelake_runtime::clock::SystemClock;
@@ -581,16 +581,9 @@ fn is_plain_or_gzip(file: &[u8]) -> bool {
     !is_compressed(file) || (GzDecoder::new(file).read_exact(&mut inner).is_ok() && !is_compressed(&inner))
 }
 
-/// Derives the label `__name__` of a pprof profile by the same rules as the server. Go's mutex and block profiles look the same, so `hint`
-/// decides between them. It is the value of `--kind`, or the file name.
+/// Derives the label `__name__` of a pprof profile by the same rules as the server. `hint` is the value of `--kind`, or the file name.
 fn profile_name(plain: &[u8], hint: &str) -> anyhow::Result<String> {
-    let name = infer_name_label(plain)?;
-    let hint = hint.to_ascii_lowercase();
-    Ok(match name.as_str() {
-        "mutex" if hint.contains("block") && !hint.contains("mutex") => "block".to_owned(),
-        "" => "profile".to_owned(),
-        _ => name,
-    })
+    Ok(refine_name_label(&infer_name_label(plain)?, hint).to_owned())
 }
 
 fn progress(files: usize) -> ProgressBar {

@@ -1,5 +1,6 @@
 //! Parses the query string of `/ingest` (docs/compatibility/ingest.md#post-ingest).
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 
 use flamelake_formats::{
@@ -45,8 +46,12 @@ pub(crate) fn parse(
 
 /// Whether the client declares that its values are averaged over time instead of added up.
 pub(crate) fn declares_average(query: &str) -> bool {
-    let declared = form_urlencoded::parse(query.as_bytes()).find(|(key, _)| key == "aggregationType");
-    declared.is_some_and(|(_, aggregation)| is_average_aggregation(&aggregation))
+    find(query, "aggregationType").is_some_and(|aggregation| is_average_aggregation(&aggregation))
+}
+
+/// Returns the first value of a parameter.
+pub(crate) fn find<'a>(query: &'a str, name: &str) -> Option<Cow<'a, str>> {
+    form_urlencoded::parse(query.as_bytes()).find(|(key, _)| key == name).map(|(_, value)| value)
 }
 
 /// Parses a rate in samples per second, in any number notation. Returns the default if it is missing or invalid.

@@ -65,10 +65,7 @@ impl Store {
             return Err(StatusError::invalid_argument(why));
         }
         if self.list(tenant).await?.len() >= FILES_MAX {
-            let why = format!(
-                "the tenant has reached the limit of {FILES_MAX} ad hoc profiles: delete objects below {} in the bucket",
-                folder(tenant)
-            );
+            let why = format!("the tenant has reached the limit of {FILES_MAX} uploaded files: delete one first");
             return Err(StatusError::new(ErrorCode::ResourceExhausted, why));
         }
         self.bucket.check_free_space().map_err(status)?;
@@ -85,16 +82,22 @@ impl Store {
     }
 
     pub(super) async fn get(&self, tenant: &TenantId, id: &str) -> Result<(StoredFile, Bytes), StatusError> {
-        let missing = || StatusError::new(ErrorCode::NotFound, format!("there is no ad hoc profile {id:?}"));
-        let stored = StoredFile::parse(id).ok_or_else(missing)?;
+        let stored = StoredFile::parse(id).ok_or_else(|| missing(id))?;
         match self.bucket.get(&format!("{}{id}", folder(tenant))).await {
             Ok(file) => {
                 RequestMemoryAccount::current().reserve_bytes(file.len())?;
                 Ok((stored, file))
             }
-            Err(StorageError::NotFound { .. }) => Err(missing()),
+            Err(StorageError::NotFound { .. }) => Err(missing(id)),
             Err(error) => Err(status(error)),
         }
+    }
+
+    /// Deletes a file. Succeeds even if it is already deleted, so that a client can retry.
+    pub(super) async fn delete(&self, tenant: &TenantId, id: &str) -> Result<(), StatusError> {
+        // Only a well-formed id is certain to name an object in the tenant's folder.
+        StoredFile::parse(id).ok_or_else(|| missing(id))?;
+        self.bucket.delete(&format!("{}{id}", folder(tenant))).await.map_err(status)
     }
 
     /// Lists a tenant's files, newest first.
@@ -110,6 +113,10 @@ impl Store {
 
 fn folder(tenant: &TenantId) -> String {
     format!("tenants/{tenant}/adhoc/")
+}
+
+fn missing(id: &str) -> StatusError {
+    StatusError::new(ErrorCode::NotFound, format!("there is no ad hoc profile {id:?}"))
 }
 
 fn status(error: StorageError) -> StatusError {

@@ -165,6 +165,35 @@ async fn two_files_are_compared() {
 }
 
 #[tokio::test]
+async fn two_files_are_compared_in_the_type_with_which_each_opens() {
+    let world = World::new();
+    let heap = |values: &[i64]| ProfileBuilder::heap().time_ns(5).add_sample("main;c", values).gzip();
+    let left = world.upload("left", &heap(&[1, 2, 3, 4])).await.unwrap();
+    let right = world.upload("right", &heap(&[10, 20, 30, 40])).await.unwrap();
+    let request = v1::AdHocProfilesDiffRequest { left_id: left.id, right_id: right.id, ..Default::default() };
+    let response = world.profiles.diff(&world.tenant, request).await.unwrap();
+    assert_eq!(response.profile_type, left.profile_type);
+    let document: Value = serde_json::from_str(&response.flamebearer_profile).unwrap();
+    assert_eq!((&document["leftTicks"], &document["rightTicks"]), (&4.into(), &40.into()));
+}
+
+#[tokio::test]
+async fn only_its_own_tenant_deletes_a_file() {
+    let world = World::new();
+    let kept = world.upload("kept", &cpu("main 1")).await.unwrap().id;
+    let id = world.upload("deleted", &cpu("main 1")).await.unwrap().id;
+    let delete = async |tenant: &str, id: &str| {
+        let request = v1::AdHocProfilesDeleteRequest { id: id.to_owned() };
+        world.profiles.delete(&TenantId::parse(tenant).unwrap(), request).await.map(drop).map_err(|error| error.code)
+    };
+    assert_eq!(delete("b", &kept).await, Ok(()));
+    assert_eq!(delete("b", &format!("../../a/adhoc/{kept}")).await, Err(ErrorCode::NotFound));
+    assert_eq!([delete("a", &id).await, delete("a", &id).await], [Ok(()), Ok(())]);
+    let listed = world.profiles.list(&world.tenant).await.unwrap().profiles;
+    assert_eq!(listed.into_iter().map(|one| one.id).collect::<Vec<_>>(), [kept]);
+}
+
+#[tokio::test]
 async fn our_own_document_can_be_uploaded() {
     let world = World::new();
     let first = world.upload("cpu", &cpu("main;a 3\nmain;b;c 4\nidle 1")).await.unwrap();
