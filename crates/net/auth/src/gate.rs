@@ -8,7 +8,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use flamelake_model::{ErrorCode, NamePattern, StatusError, TenantId};
 
-use crate::{AccessRight, TokenGrant};
+use crate::{AccessRight, TenantScope, TokenGrant};
 
 /// Minimum length at which a tenant name is checked for being a token. Clients sometimes send their token as the tenant name by mistake.
 /// The check hashes the name, so it is skipped for the short names of usual requests.
@@ -42,6 +42,8 @@ pub struct StoredToken {
     pub name: Arc<str>,
     /// The token's tenants and permissions, or the error to return if the token is no longer valid.
     pub grant: Result<TokenGrant, StatusError>,
+    /// The tenants for which the token was created, even if it is no longer valid. `None` if they cannot be read.
+    pub tenants: Option<TenantScope>,
     /// The kind of caller that stored the token.
     pub author: TokenCreatorKind,
 }

@@ -166,8 +166,8 @@ struct State {
     text: String,
     grants: Arc<HashMap<Holder, Identity>>,
     group_patterns: GroupPatterns,
-    /// The names of the tokens whose lines were deleted while this process ran.
-    deleted: HashMap<Holder, Arc<str>>,
+    /// The tokens whose lines were deleted while this process ran.
+    deleted: HashMap<Holder, Identity>,
 }
 
 impl TokensFile {
@@ -204,7 +204,7 @@ impl TokensFile {
             .grants
             .iter()
             .filter(|(holder, _)| !grants.contains_key(holder))
-            .map(|(holder, token)| (holder.clone(), Arc::clone(&token.name)));
+            .map(|(holder, token)| (holder.clone(), token.clone()));
         let deleted = gone.chain(state.deleted.clone()).take(DELETED_MAX).collect();
         *state = State { text, grants, group_patterns, deleted };
         Ok(true)
@@ -264,7 +264,7 @@ impl TokensFile {
         hex::decode_to_slice(sha256, &mut hash).is_ok() && self.state.read().grants.contains_key(&Holder::Token(hash))
     }
 
-    pub(crate) fn find_deleted(&self, token: &[u8]) -> Option<Arc<str>> {
+    pub(crate) fn find_deleted(&self, token: &[u8]) -> Option<Identity> {
         self.state.read().deleted.get(&Holder::Token(hash(token))).cloned()
     }
 

@@ -1,7 +1,11 @@
 //! Keeps the most recent refusals of each tenant, so that users can find out why profiles are missing. They are in the memory of this
 //! process only. The number of tenants, the entries per tenant and the size of an entry are all limited.
 //!
+//! Older refusals of the last hour are only counted, in `tallies`.
+//!
 //! Each tenant's entries have their own lock. The lock that all tenants share is held only to find those entries.
+
+mod tallies;
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -12,6 +16,7 @@ use flamelake_runtime::clock::SharedClock;
 use flamelake_wire::pushes::{self, PushOutcome as Outcome, RefusedProfileTally};
 use parking_lot::Mutex;
 
+use self::tallies::Tallies;
 use crate::error::DiscardReason;
 
 /// Maximum number of recent refusals that are kept per tenant.
@@ -59,7 +64,15 @@ pub(crate) struct Refusals {
     pub(crate) meter: Arc<UsageMeter>,
 }
 
-type Entries = Arc<Mutex<VecDeque<Refusal>>>;
+type Entries = Arc<Mutex<TenantRefusals>>;
+
+/// Each refusal is either in `latest` or in `tallies`.
+#[derive(Default)]
+struct TenantRefusals {
+    /// The oldest comes first.
+    latest: VecDeque<Refusal>,
+    tallies: Tallies,
+}
 
 /// The tenants with refusals, and the order in which they last had one.
 #[derive(Default)]
@@ -89,14 +102,7 @@ impl Refusals {
     }
 
     pub(crate) fn add(&self, tenant: &TenantId, refused: DiscardReport<'_>) {
-        let refusal = Refusal {
-            time_ms: self.clock.unix_nanos() / 1_000_000,
-            reason: refused.reason,
-            service_name: cut(refused.service, SERVICE_BYTES_MAX),
-            profiles: refused.profiles,
-            bytes: refused.bytes,
-            message: cut(refused.message, MESSAGE_BYTES_MAX),
-        };
+        let refusal = self.to_refusal(refused);
         if find_outcome(&refusal) != Outcome::Stored {
             self.meter.record_usage(refusal.time_ms, tenant, refused.service, |work| {
                 *work.refused.entry(refused.reason.name().to_owned()).or_default() += refused.profiles;
@@ -108,7 +114,7 @@ impl Refusals {
         // `_removed` holds the refusals of a tenant that was evicted to make room. Binding it to a variable means that it is freed only
         // after the shared lock is released.
         let (kept, _removed) = self.tenants.lock().touch(&self.lives.current(tenant));
-        let mut kept = kept.lock();
+        let TenantRefusals { latest: kept, tallies } = &mut *kept.lock();
         // An entry with 0 profiles only notes that a part of a profile was dropped. Such a note tends to recur with every push, so keep
         // only the latest per reason and service.
         if refusal.profiles == 0 {
@@ -122,20 +128,48 @@ impl Refusals {
             let is_note = |one: &Refusal| one.profiles == 0;
             let has_many_notes = kept.iter().filter(|one| is_note(one)).count() >= REFUSALS_MAX / 2;
             let oldest = if has_many_notes { kept.iter().position(is_note) } else { None };
-            kept.remove(oldest.unwrap_or(0));
+            if let Some(evicted) = kept.remove(oldest.unwrap_or(0)).filter(|one| !is_note(one)) {
+                tallies.add(evicted);
+            }
         }
         kept.push_back(refusal);
     }
 
-    /// The refusals of a tenant, newest first.
+    /// Counts a refusal without listing it among the latest.
+    pub(crate) fn count(&self, tenant: &TenantId, refused: DiscardReport<'_>) {
+        let (kept, _removed) = self.tenants.lock().touch(&self.lives.current(tenant));
+        kept.lock().tallies.add(self.to_refusal(refused));
+    }
+
+    fn to_refusal(&self, refused: DiscardReport<'_>) -> Refusal {
+        Refusal {
+            time_ms: self.clock.unix_nanos() / 1_000_000,
+            reason: refused.reason,
+            service_name: cut(refused.service, SERVICE_BYTES_MAX),
+            profiles: refused.profiles,
+            bytes: refused.bytes,
+            message: cut(refused.message, MESSAGE_BYTES_MAX),
+        }
+    }
+
+    /// The latest refusals of a tenant, newest first.
     pub(crate) fn for_tenant(&self, tenant: &TenantId) -> Vec<Refusal> {
-        self.find_entries(tenant).map_or_else(Vec::new, |kept| kept.lock().iter().rev().cloned().collect())
+        self.find_entries(tenant).map_or_else(Vec::new, |kept| kept.lock().latest.iter().rev().cloned().collect())
+    }
+
+    /// The latest refusals of a tenant, newest first, and then one entry for each tally of the others.
+    pub(crate) fn list_with_tallies(&self, tenant: &TenantId) -> Vec<Refusal> {
+        let Some(kept) = self.find_entries(tenant) else { return Vec::new() };
+        let TenantRefusals { latest, tallies } = &*kept.lock();
+        latest.iter().rev().cloned().chain(tallies.list(self.clock.unix_nanos() / 1_000_000)).collect()
     }
 
     /// Removes the refusals of some services, whose messages can quote the labels of deleted profiles.
     pub(crate) fn remove_services(&self, tenant: &TenantId, is_affected: impl Fn(&str) -> bool) {
         if let Some(kept) = self.find_entries(tenant) {
-            kept.lock().retain(|refusal| !is_affected(&refusal.service_name));
+            let mut kept = kept.lock();
+            kept.latest.retain(|refusal| !is_affected(&refusal.service_name));
+            kept.tallies.remove_services(&is_affected);
         }
     }
 
@@ -229,6 +263,28 @@ mod tests {
             [(Outcome::Refused, 2, "second"), (Outcome::Dropped, 1, "part"), (Outcome::Stored, 1, "part")]
         );
         assert!(groups[0].remedy.contains("ingestion_rate_mb"));
+    }
+
+    #[test]
+    fn the_summary_counts_every_refusal_of_the_last_hour() {
+        let clock = FakeClock::at_unix_nanos(0);
+        let refusals = Refusals::new(clock.to_shared_clock(), TenantLives::default());
+        let tenant = TenantId::parse("a").unwrap();
+        let summary = || summarise(&refusals.list_with_tallies(&tenant), refusals.clock.unix_nanos() / 1_000_000);
+        let total = || summary().iter().map(|group| group.profiles).sum::<u64>();
+        for _minute in 0..90 {
+            clock.advance(Duration::from_secs(60));
+            for service in 0..3 * REFUSALS_MAX {
+                refusals.add(&tenant, refused(&service.to_string(), "m"));
+            }
+            refusals.count(&tenant, refused("agent", "m"));
+        }
+        clock.advance(Duration::from_secs(30));
+        assert_eq!(total(), 60 * (3 * REFUSALS_MAX as u64 + 1));
+        assert!(summary().len() <= 2 * REFUSALS_MAX + 1);
+
+        refusals.remove_services(&tenant, |_| true);
+        assert_eq!(total(), 0);
     }
 
     #[test]

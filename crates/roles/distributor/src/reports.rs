@@ -15,7 +15,7 @@ use flamelake_api::roles::broadcast::{
 use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::large_answers::run_blocking;
-use flamelake_rpc::{HttpError, TenancyMode};
+use flamelake_rpc::{HttpError, RefusedPushListener, TenancyMode};
 use flamelake_runtime::clock::SharedClock;
 use flamelake_wire::pushes::{IngestionTotalsByService, RefusalList};
 use http::HeaderMap;
@@ -24,8 +24,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::Distributor;
 use crate::costs::sum_by_service;
+use crate::error::DiscardReason;
 use crate::limits::PushLimits;
-use crate::refusals::{REFUSALS_MAX, Refusal, summarise};
+use crate::refusals::{DiscardReport, REFUSALS_MAX, Refusal, summarise};
 
 /// What a process requests from all distributors. It is sent together with a list of tenants.
 #[derive(Serialize, Deserialize)]
@@ -50,7 +51,7 @@ impl ClusterBroadcastHandler for Distributor {
             |tenant: TenantId| self.series.sample(&tenant, PushLimits::from(&*self.limits.for_tenant(&tenant)).series);
         Ok(match kind {
             ReportKind::Discarded => encode_cluster_message_as_json(
-                &tenants.map(|tenant| self.metrics.refusals.for_tenant(&tenant)).collect::<Vec<_>>(),
+                &tenants.map(|tenant| self.metrics.refusals.list_with_tallies(&tenant)).collect::<Vec<_>>(),
             ),
             ReportKind::Costs => encode_cluster_message_as_json(
                 &tenants.map(|tenant| self.metrics.costs.for_tenant(&tenant)).collect::<Vec<_>>(),
@@ -67,6 +68,16 @@ impl ClusterBroadcastHandler for Distributor {
                 encode_cluster_message_as_json(&())
             }
         })
+    }
+}
+
+impl RefusedPushListener for Distributor {
+    /// The body was not read, so the push counts as one profile of an unknown service. It is not among the latest refusals, which the check
+    /// for incidents reads. Otherwise a revoked token could hide a tenant's outages.
+    fn note_refused_push(&self, tenant: &TenantId, message: &str) {
+        let report =
+            DiscardReport { reason: DiscardReason::TenantRefused, profiles: 1, bytes: 0, service: "", message };
+        self.metrics.refusals.count(tenant, report);
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use flamelake_api::roles::meter::UsageMeter;
+use flamelake_auth::RefusedPushListener;
 use flamelake_cluster::ProcessLifecycle;
 use flamelake_model::TenantId;
 use flamelake_rpc::RouterBuilder;
@@ -35,6 +36,8 @@ pub(crate) struct Contribution {
     pub(crate) members: RouterBuilder,
     /// The usage counters of the roles, from which each tenant's usage is computed.
     pub(crate) meters: Vec<Arc<UsageMeter>>,
+    /// Counts the pushes that the access check refuses, if this process has a distributor.
+    pub(crate) refused_pushes: Option<Arc<dyn RefusedPushListener>>,
     /// The caches from which a removed tenant must go.
     pub(crate) caches: Vec<ForgetTenant>,
     pub(crate) tasks: Vec<Task>,
@@ -83,6 +86,7 @@ impl Contribution {
             guarded: self.guarded.merge(other.guarded),
             members: self.members.merge(other.members),
             meters: [self.meters, other.meters].concat(),
+            refused_pushes: self.refused_pushes.or(other.refused_pushes),
             caches: [self.caches, other.caches].concat(),
             tasks: self.tasks,
         }

@@ -33,6 +33,7 @@ pub(crate) fn open(
     let guard = guard
         .with_tenant_and_token_directory(Arc::clone(&system.directory) as _)
         .with_tenant_list(Arc::clone(&system.admin) as _)
+        .with_refused_push_listener(system.contribution.refused_pushes.clone())
         .with_session_cipher(sign_on.as_ref().map(SingleSignOnService::session_cipher));
     let public = sign_on
         .map_or_else(RouterBuilder::new, |sign_on| RouterBuilder::new().with_http_routes(sign_on::routes(sign_on)));

@@ -23,10 +23,12 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
         flamelake_distributor::register_push_methods(RpcRouter::new(), Arc::clone(&distributor), body_bytes_max);
     let meters = vec![Arc::clone(distributor.usage_meter())];
     deps.broadcaster.register_topic_handler(ClusterBroadcastTopic::Pushes, &distributor);
+    let refused_pushes = Some(Arc::clone(&distributor) as _);
     let routes = flamelake_distributor::ingest_routes(distributor, deps.settings.tenancy());
     Ok(Contribution {
         public: RouterBuilder::new().with_rpc_methods(methods).with_http_routes(routes),
         meters,
+        refused_pushes,
         ..Contribution::default()
     })
 }
