@@ -31,9 +31,11 @@ pub fn web_ui_routes() -> Router {
         .route("/ui/{*rest}", get(redirect_to_root))
 }
 
-/// Returns the route of the admin UI, `/admin`.
+/// Returns the routes of the admin UI, `/admin`.
 pub fn admin_ui_routes() -> Router {
-    Router::new().route("/admin", get(async |headers: HeaderMap| page("admin.html", &headers)))
+    Router::new()
+        .route("/admin", get(async |headers: HeaderMap| page("admin.html", &headers)))
+        .route("/admin/", get(redirect_to_admin))
 }
 
 /// Returns the route that redirects from the root of the admin port to the admin UI.
@@ -57,6 +59,12 @@ pub fn is_web_ui_embedded() -> bool {
 async fn redirect_to_root(uri: Uri) -> impl IntoResponse {
     let folders = uri.path().matches('/').count().saturating_sub(1);
     let location = if folders == 0 { "./".to_owned() } else { "../".repeat(folders) };
+    (StatusCode::FOUND, [(header::LOCATION, location)])
+}
+
+/// The admin UI loads its files by relative URLs, so it cannot be served with a slash at the end of its path.
+async fn redirect_to_admin(uri: Uri) -> impl IntoResponse {
+    let location = uri.query().map_or_else(|| "../admin".to_owned(), |query| format!("../admin?{query}"));
     (StatusCode::FOUND, [(header::LOCATION, location)])
 }
 
@@ -88,8 +96,15 @@ mod tests {
 
     #[tokio::test]
     async fn older_addresses_lead_to_the_page_below_any_prefix() {
-        for (path, location) in [("/ui", "./"), ("/ui/explore", "../"), ("/ui/a/b?x=/y", "../../")] {
-            let answer = web_ui_routes().oneshot(Request::get(path).body(Body::empty()).unwrap()).await.unwrap();
+        for (path, location) in [
+            ("/ui", "./"),
+            ("/ui/explore", "../"),
+            ("/ui/a/b?x=/y", "../../"),
+            ("/admin/", "../admin"),
+            ("/admin/?view=members", "../admin?view=members"),
+        ] {
+            let routes = web_ui_routes().merge(admin_ui_routes());
+            let answer = routes.oneshot(Request::get(path).body(Body::empty()).unwrap()).await.unwrap();
             assert_eq!(
                 (answer.status(), answer.headers()[header::LOCATION].to_str().unwrap()),
                 (StatusCode::FOUND, location)
