@@ -132,9 +132,12 @@ function crashes(now) {
  * The check that stores incidents begins three minutes after the start of a server. To spare that wait, the same detector judges on
  * demand, and its findings become the tenant's first document (docs/formats/documents.md#findings).
  */
-async function storeIncidents(url, folder, now) {
-  const query = new URLSearchParams({ query: '{service_name=~"mail|cart"}', from: now - HOUR, until: now });
-  const { findings } = await (await fetch(`${url}/api/v1/overview/marks?${query}`)).json();
+async function computeIncidents(url, services, now) {
+  const query = new URLSearchParams({ query: `{service_name=~"${services}"}`, from: now - HOUR, until: now });
+  return (await (await fetch(`${url}/api/v1/overview/marks?${query}`)).json()).findings;
+}
+
+function storeIncidents(folder, findings) {
   const incidents = findings.map((finding, i) => ({ finding: { ...finding, id: `ab${i}` } }));
   const states = join(folder, 'data/tenants/anonymous/findings');
   mkdirSync(states, { recursive: true });
@@ -149,7 +152,7 @@ async function storeIncidents(url, folder, now) {
 export async function seedFindings(url, seededAt, { folder }) {
   const minute = Math.floor(seededAt / MINUTE) * MINUTE;
   await push(url, '', [...loop(minute), ...crashes(minute)]);
-  await storeIncidents(url, folder, minute);
+  storeIncidents(folder, await computeIncidents(url, 'mail|cart', minute));
 
   const [now, random] = [Math.floor(seededAt / STEP) * STEP, generator(1)];
   const all = [
@@ -162,6 +165,31 @@ export async function seedFindings(url, seededAt, { folder }) {
     ...cpu('sessions', 2, now, random, () => ['1.4.2', []]),
     ...heaps(now, random),
   ];
+  await pushAndJudge(url, all);
+}
+
+/**
+ * Pushes a night and its morning. `cart` kept restarting five hours ago, and has another incident now. `checkout` was
+ * released five hours ago, and rolled back two hours ago. `mail` loops now, and `quiet` has no finding.
+ */
+export async function seedNight(url, seededAt, { folder }) {
+  const minute = Math.floor(seededAt / MINUTE) * MINUTE;
+  const night = minute - 5 * HOUR;
+  await push(url, '', [...loop(minute), ...crashes(night)]);
+  const [restarts] = await computeIncidents(url, 'cart', night);
+  const [looping] = await computeIncidents(url, 'mail', minute);
+  const later = { ...looping, service: 'cart', title: 'cart', labels: {} };
+  storeIncidents(folder, [{ ...restarts, state: 'resolved', resolved_ms: night + HOUR }, looping, later]);
+
+  const [now, random] = [Math.floor(seededAt / STEP) * STEP, generator(1)];
+  await pushAndJudge(url, [
+    ...cpu('checkout', 4, now, random, (_, ago) => [ago > 5 || ago <= 2 ? '1.41.0' : '1.42.0', []]),
+    ...cpu('catalog', 3, now, random, (_, ago) => [ago > 4 ? '0.9.0' : '0.10.0', []]),
+    ...cpu('quiet', 2, now, random, () => ['1.0.0', []]),
+  ]);
+}
+
+async function pushAndJudge(url, all) {
   for (let at = 0; at < all.length; at += 200) await push(url, '', all.slice(at, at + 200));
   const judged = await fetch(`${url}/api/v1/findings/refresh?from=now-2d`, { method: 'POST' });
   if (!judged.ok) throw new Error(`refresh: ${judged.status} ${await judged.text()}`);

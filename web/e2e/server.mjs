@@ -44,10 +44,14 @@ export function binary() {
 }
 
 /** Generates a token, and its line for the tokens file. */
-export function generateToken(tenants, rights) {
-  const [token, line] = execFileSync(binary(), ['token', '--for', tenants, '--right', rights, '--name', 'e2e'], {
-    encoding: 'utf8',
-  })
+export function generateToken(tenants, rights, flags = []) {
+  const [token, line] = execFileSync(
+    binary(),
+    ['token', '--for', tenants, '--right', rights, '--name', 'e2e', ...flags],
+    {
+      encoding: 'utf8',
+    },
+  )
     .trim()
     .split('\n');
   return { token, line };

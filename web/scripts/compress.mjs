@@ -5,9 +5,9 @@ import { basename, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 
 /** The first view's scripts may weigh this much, zipped. */
-const BUDGET = 176 * 1024;
+const BUDGET = 184 * 1024;
 /** The same for all other scripts together, which are loaded when they are needed. */
-const LATER_BUDGET = 85 * 1024;
+const LATER_BUDGET = 96 * 1024;
 
 function files(folder) {
   return readdirSync(folder).flatMap((name) => {

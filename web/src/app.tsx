@@ -2,6 +2,7 @@
 
 import { useEffect, useMemo, useState } from 'react';
 import { cancelAll } from './data/activity';
+import { rememberTenant, useCallerNumber } from './data/auth';
 import { TraceUrlContext } from './data/requests';
 import { serviceLabel } from './data/selector';
 import { useSetting } from './data/settings';
@@ -27,9 +28,22 @@ const Upload = loadedOnUse(async () => (await import('./views/upload')).Upload);
 
 export function App() {
   const [state, update] = useUrlState();
+  const { text: toast, notify } = useToast();
+  const caller = useCallerNumber();
+  return (
+    <>
+      {/* A new key drops the state of every component, and so all that was loaded for another caller or tenant. */}
+      <TenantPage key={`${caller} ${state.tenant}`} state={state} update={update} notify={notify} />
+      <p className={toast ? 'toast shown' : 'toast'} role="status">
+        {toast}
+      </p>
+    </>
+  );
+}
+
+function TenantPage({ state, update, notify }: Pick<Page, 'state' | 'update' | 'notify'>) {
   const { now, refresh } = useClock();
   const [theme, toggleTheme] = useTheme();
-  const { text: toast, notify } = useToast();
   // Times are written all over the page, so all of it renders again when the time zone changes.
   useSetting('zone');
   // From this mark on, the page responds to keys and clicks.
@@ -45,6 +59,11 @@ export function App() {
   useEffect(() => {
     document.title = [isFleet ? '' : serviceLabel(state.service), 'Flamelake'].filter(Boolean).join(' · ');
   }, [state.service, isFleet]);
+  // A name that the server refuses is not remembered. It may be a secret that was pasted into the wrong field.
+  const isTenantAccepted = scope.longest.data !== undefined;
+  useEffect(() => {
+    if (isTenantAccepted) rememberTenant(state.tenant);
+  }, [isTenantAccepted, state.tenant]);
 
   const [dialog, setDialog] = useState<'help' | 'upload' | 'refusals' | null>(null);
   const [dropped, setDropped] = useState<File[]>([]);
@@ -60,7 +79,7 @@ export function App() {
   });
 
   const { banner, traceUrl } = useTenantSettings(state.tenant);
-  const recent = useRefusals(state.tenant, now, scope.known.data !== undefined);
+  const recent = useRefusals(state.tenant, scope.known.data !== undefined);
   const refusals = useMemo(() => ({ recent, show: () => setDialog('refusals') }), [recent]);
   useShortcuts({
     show: (view) => showView(view, page, scope),
@@ -100,9 +119,6 @@ export function App() {
               Drop profiles to upload them
             </div>
           )}
-          <p className={toast ? 'toast shown' : 'toast'} role="status">
-            {toast}
-          </p>
         </TraceUrlContext>
       </RefusalsContext>
     </PageContext>

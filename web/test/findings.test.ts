@@ -1,7 +1,7 @@
 // The one list of findings: what it holds, where its rows lead, and what their charts show.
 
 import { expect, test } from 'vitest';
-import { withKept } from '../src/data/dismissals';
+import { dismissalText, isCoveredBy, withKept } from '../src/data/dismissals';
 import { chartQueryOf } from '../src/data/finding-chart';
 import { evidenceState, stacksThrough, wholeQueryOf } from '../src/data/finding-page';
 import { findById, findingState, type Finding, type JudgedRelease, type Scope } from '../src/data/findings';
@@ -11,6 +11,7 @@ import { DEFAULTS } from '../src/data/url';
 import { timeText } from '../src/ui/finding-row';
 import { eventText } from '../src/views/finding/events';
 import { listAxisTimes, listLanes } from '../src/views/history/lanes';
+import { findRollbacks } from '../src/views/history/rollbacks';
 import { addHealth, type ServiceRow } from '../src/views/services/rows';
 
 const scope = (labels: string, start: number, end: number): Scope =>
@@ -72,6 +73,36 @@ test('a dismissed row keeps its place until the server lists the finding again',
   expect(withKept([a, c], kept, 'new')).toEqual([a, dismissed, c]);
   expect(withKept([b, a, c], kept, 'new')).toEqual([b, a, c]);
   expect(withKept([a, c], [{ ...kept[0], finding: b }], 'new')).toEqual([a, c]);
+});
+
+test('a dismissal says what it covers and how long it lasts', () => {
+  const dismissal = { by: '', reason: '', since_ms: 0, until_ms: null };
+  const ofStaging = { ...dismissal, service: 'shop', environment: 'eu/Staging' };
+  expect([dismissal, { ...dismissal, for_good: true }, ofStaging].map((each) => dismissalText(each, 0))).toEqual([
+    'dismissed until it is over',
+    'dismissed for good',
+    'service dismissed in eu/Staging for good',
+  ]);
+  const runningIn = (namespace: string) => findingWith({ service: 'shop', labels: { cluster: 'eu', namespace } });
+  expect(isCoveredBy(runningIn('staging'), ofStaging)).toBe(true);
+  expect(isCoveredBy(runningIn('production'), ofStaging)).toBe(false);
+  expect(isCoveredBy(runningIn('production'), { ...ofStaging, environment: undefined })).toBe(true);
+});
+
+test('a release is rolled back if its previous version outlives it, and no later release has replaced it', () => {
+  const hour = 3.6e6;
+  const release = (version: string, since: number) =>
+    ({ version, previous_version: '1', version_label: 'version', since_ms: since * hour }) as JudgedRelease;
+  const timesOf = (releases: JudgedRelease[], ends: Record<string, number>) => {
+    const versions = Object.entries(ends).map(([version, end]) => ({ labels: { version }, last_ms: end * hour }));
+    return findRollbacks(releases, versions).map(({ at }) => at / hour);
+  };
+  expect(timesOf([release('2', 1)], { 1: 5, 2: 2 })).toEqual([2]);
+  expect(timesOf([release('2', 1), release('3', 3)], { 1: 3, 2: 2, 3: 5 })).toEqual([2]);
+  expect(timesOf([release('2', 1)], { 1: 1, 2: 5 })).toEqual([]);
+  // A canary runs beside the old version, and is then replaced by the next canary.
+  expect(timesOf([release('2', 1)], { 1: 5, 2: 4.99 })).toEqual([]);
+  expect(timesOf([release('2', 1), release('3', 2)], { 1: 5, 2: 2, 3: 5 })).toEqual([]);
 });
 
 test('an event says who has dismissed what and why, and which alert has fired', () => {

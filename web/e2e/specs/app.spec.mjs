@@ -3,7 +3,7 @@
 import { expect, test } from '../fixtures.mjs';
 import { drawn, SHOP, state } from '../page.mjs';
 
-const SCRIPT_BYTES_MAX = 176 * 1024;
+const SCRIPT_BYTES_MAX = 184 * 1024;
 
 test('keys go from view to view, and type nowhere', async ({ open }) => {
   const page = await open();

@@ -40,8 +40,16 @@ test('the demo leads to the line of its regression in two clicks, has a lock and
   const demo = await startDemo(outputDir);
   try {
     const ui = await uiOf(demo.url);
+    const listed = execFileSync(binary(), ['findings', '--url', demo.url], { encoding: 'utf8' });
+    expect(listed, 'the lock is stored from the start').toContain('stock.Reserve');
     const page = await open('from=now-6h', { at: ui, realTime: true });
     await expect(page.getByRole('note')).toContainText('generated example data');
+    await expect(
+      page
+        .locator('.finding')
+        .first()
+        .getByRole('button', { name: /^Dismiss/ }),
+    ).toBeVisible();
     await expect(page.locator('.finding .badge')).toHaveText(['Pile-up', 'Leak', 'Regression', 'Outlier', 'Advice']);
     await expect(page.locator('.finding').first()).toContainText(/checkout.*stock\.Reserve.*threads waiting/);
     await page.getByRole('link', { name: /^checkout.*ApplyDiscounts/ }).click();

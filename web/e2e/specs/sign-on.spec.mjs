@@ -135,6 +135,41 @@ test('a person signs in, and may do what the group may', async ({ context, serve
   await page.getByText('Sign in to see profiles').first().waitFor();
 });
 
+test('a sign-out empties the other tabs', async ({ context, server }) => {
+  const page = await signIn(context, server, 'ann');
+  await drawn(page);
+  const second = await context.newPage();
+  await second.goto(page.url());
+  await drawn(second);
+  await page.locator('#tenant').click();
+  await page.getByRole('button', { name: 'Sign out' }).click();
+  await second.getByText('Sign in to see profiles').waitFor();
+  await second.getByRole('button', { name: /^Service/ }).click();
+  await expect(second.getByRole('option')).toHaveCount(0);
+  await expect(second.locator('canvas')).toHaveCount(0);
+});
+
+test('a stale token is named, and does not keep a person from signing in', async ({ context, server }) => {
+  const page = await context.newPage();
+  await page.goto(`${server.url}/ready`);
+  await page.evaluate(() => localStorage.setItem('flamelake.token', 'flk_stale'));
+  await page.goto(server.url);
+  await expect(page.getByRole('main')).toContainText(/Signing in removes the token.*the token is not known/);
+  await page.getByRole('button', { name: 'Sign in', exact: true }).click();
+  await drawn(await finishSignIn(page, server, 'ann'));
+});
+
+test('a refused sign-in is a page, on which the words of the provider stay text', async ({ context, server }) => {
+  const state = (await requestSignIn(context, server)).get('state');
+  const page = await context.newPage();
+  const response = await page.goto(`${server.url}/auth/callback?state=${state}&error=<b>no</b>`);
+  expect(response.status()).toBe(403);
+  await expect(page.getByRole('heading')).toHaveText('The sign-in failed');
+  await expect(page.getByRole('alert')).toContainText('the provider refused the sign-in: <b>no</b>');
+  await page.getByRole('link', { name: 'Back to Flamelake' }).click();
+  await page.getByText('Sign in to see profiles').waitFor();
+});
+
 test('a pattern of groups gives a person only the tenant of the same name', async ({ context, server }) => {
   const settings = '/settings.v1.SettingsService/Get';
   const cem = await signIn(context, server, 'cem');

@@ -3,7 +3,7 @@
 import { fromFlamebearer } from '../flame/flamebearer';
 import { quoteRegex } from '../flame/search';
 import type { FlameTree } from '../flame/tree';
-import { token } from './auth';
+import { noteAnswer, noteRefusal, token } from './auth';
 import { timeText, type Instants } from './time';
 import type * as wire from './wire';
 
@@ -34,13 +34,28 @@ export interface Query extends Instants {
   stacks?: string;
 }
 
-/**
- * The error code of a 401 that asks for a token. A 401 that asks for a tenant keeps the server's code,
- * `unauthenticated`.
- */
+/** The error code of a 401 that asks for a token. */
 export const TOKEN_NEEDED = 'token_needed';
 /** The error code of a 401 from a server with single sign-on. */
 export const SIGN_IN_NEEDED = 'sign_in_needed';
+
+/** The error code of a request that needs exactly one tenant, and has none or several. */
+export const TENANT_NEEDED = 'tenant_needed';
+
+/** The server tells programs which header to send. The web UI offers the choice instead. */
+const ASKS_FOR_TENANT = /^no org id|^multiple org IDs|name one of these in the header/;
+const NAMES_HEADER = ', which the header X-Scope-OrgID names';
+
+/** Returns the tenants that the message of a `TENANT_NEEDED` error offers. */
+export const tenantsIn = (message: string): string[] =>
+  (message.split(': ')[1] ?? '')
+    .split(/,\s*/)
+    .flatMap((entry) => /^([^\s~]+)(?: and \d+ more)?$/.exec(entry)?.[1] ?? []);
+
+function askForTenant(message: string): ApiError {
+  const choices = message.split('X-Scope-OrgID: ')[1];
+  return new ApiError(TENANT_NEEDED, choices ? `Choose one tenant: ${choices}` : 'Choose one tenant.');
+}
 
 /** Returns the server's message, unless it only tells a program which header to send. */
 export const refusalOf = (message: string): string =>
@@ -62,10 +77,11 @@ async function failure(response: Response): Promise<ApiError> {
   const challenge = response.status === 401 ? response.headers.get('www-authenticate') : null;
   const needed = challenge?.includes('sign_on=') ? SIGN_IN_NEEDED : TOKEN_NEEDED;
   try {
-    const { code, message } = JSON.parse(text) as { code?: string; message?: string };
+    const { code, message = '' } = JSON.parse(text) as { code?: string; message?: string };
+    if (ASKS_FOR_TENANT.test(message)) return askForTenant(message);
     return new ApiError(
       challenge ? needed : (code ?? String(response.status)),
-      message || `the server answered ${response.status}`,
+      message.replace(NAMES_HEADER, '') || `the server answered ${response.status}`,
     );
   } catch {
     // The HTML of a proxy's error page would be unreadable in a message.
@@ -79,6 +95,21 @@ async function failure(response: Response): Promise<ApiError> {
           : `The server answered with status ${response.status}.`),
     );
   }
+}
+
+/** Returns a successful response, and throws for any other. Every response passes here, so that no refusal is missed. */
+async function accepted(response: Response, { tenant }: Call): Promise<Response> {
+  const kind = `${tenant} ${response.url.split('?')[0]}`;
+  if (response.ok) {
+    noteAnswer(kind);
+    return response;
+  }
+  const error = await failure(response);
+  if (error.code === TOKEN_NEEDED || error.code === SIGN_IN_NEEDED) noteRefusal(kind, 'credentials');
+  // A caller who only lacks the permission to write may still read.
+  if (error.code === 'permission_denied' && !error.message.includes('lacks the permission'))
+    noteRefusal(kind, 'tenant');
+  throw error;
 }
 
 async function bytesOf(response: Response, progress?: (bytes: number) => void): Promise<Uint8Array<ArrayBuffer>> {
@@ -137,10 +168,10 @@ export async function getOrPost<T>(path: string, parameters: URLSearchParams, ca
   return json<T>(response, call);
 }
 
-/** Posts JSON. */
-function send(path: string, body: unknown, call: Call): Promise<Response> {
+/** Sends JSON. */
+function send(path: string, body: unknown, call: Call, method = 'POST'): Promise<Response> {
   return fetch(path, {
-    method: 'POST',
+    method,
     headers: headers(call.tenant, 'application/json'),
     body: JSON.stringify(body),
     signal: call.signal,
@@ -151,15 +182,19 @@ export async function postJson<T>(path: string, body: unknown, call: Call): Prom
   return json<T>(await send(path, body, call), call);
 }
 
+export async function sendJson<T>(method: 'PUT' | 'DELETE', path: string, body: unknown, call: Call): Promise<T> {
+  return json<T>(await send(path, body, call, method), call);
+}
+
 /** Posts JSON, and returns the answer as plain text. */
 export async function postForText(path: string, body: unknown, call: Call): Promise<string> {
   const response = await send(path, body, call);
-  if (!response.ok) throw await failure(response);
+  await accepted(response, call);
   return response.text();
 }
 
 async function json<T>(response: Response, call: Call): Promise<T> {
-  if (!response.ok) throw await failure(response);
+  await accepted(response, call);
   const text = new TextDecoder().decode(await bytesOf(response, call.progress));
   try {
     return JSON.parse(text) as T;
@@ -206,6 +241,8 @@ export interface Stacks {
   profileIds?: string[];
   spans?: string[];
   traces?: string[];
+  /** The call path with which the stacks begin. */
+  callSite?: string[];
 }
 
 export interface Series {
@@ -343,7 +380,7 @@ export async function pprof(
     body,
     signal: call.signal,
   });
-  if (!response.ok) throw await failure(response);
+  await accepted(response, call);
   return bytesOf(response);
 }
 
@@ -360,12 +397,12 @@ export async function ingest(
     body,
     signal: call.signal,
   });
-  if (!response.ok) throw await failure(response);
+  await accepted(response, call);
   // There is an answer only if something was left out.
   const answer = await response.text();
-  const { stored, skipped } = answer ? (JSON.parse(answer) as wire.IngestResponse) : { stored: 1, skipped: [] };
+  const { stored = 1, skipped = [], warnings = [] } = JSON.parse(answer || '{}') as Partial<wire.IngestResponse>;
   if (!stored) throw new Error(`nothing was stored: ${skipped.join('; ')}`);
-  return skipped;
+  return [...skipped, ...warnings];
 }
 
 /** Returns whether the tenant has any profiles, and the times of its oldest and newest one. */
@@ -449,8 +486,7 @@ export async function fileAsSent(id: string, call: Call): Promise<ReadableStream
     headers: headers(call.tenant),
     signal: call.signal,
   });
-  if (!response.ok || !response.body) throw await failure(response);
-  return response.body;
+  return (await accepted(response, call)).body!;
 }
 
 export async function fileDiff(
@@ -466,8 +502,8 @@ export async function fileDiff(
     { leftId: left, rightId: right, profileType: type || undefined, stacks, maxNodes },
     call,
   );
-  const types = answer.profileTypes ?? [];
-  return { ...fromFlamebearer(answer.flamebearerProfile ?? '{}'), type: type || (types[0] ?? ''), types };
+  const { flamebearerProfile = '{}', profileType = '', profileTypes: types = [] } = answer;
+  return { ...fromFlamebearer(flamebearerProfile), type: profileType, types };
 }
 
 /** Uploads a file, which `profile` holds in base64. The answer has the file's id. */
@@ -475,6 +511,10 @@ export async function uploadFile(name: string, profile: string, call: Call): Pro
   return fileOf(
     await rpc<wire.AdhocprofilesV1AdHocProfilesGetResponse>(`${ADHOC}/Upload`, { name, profile, maxNodes: 1 }, call),
   );
+}
+
+export async function deleteFile(id: string, call: Call): Promise<void> {
+  await rpc(`${ADHOC}/Delete`, { id }, call);
 }
 
 function fileOf({ id = '', name = '', uploadedAt = 0 }: wire.AdhocprofilesV1AdHocProfilesProfileMetadata): AdHocFile {
@@ -522,4 +562,14 @@ export async function longestRange(call: Call): Promise<number> {
     0,
   );
   return length || Number.POSITIVE_INFINITY;
+}
+
+/** Asks the server whether a text that was typed as a tenant is one of its tokens. Those can have any form. */
+export async function isServersToken(text: string): Promise<boolean> {
+  // The answer is not about the present caller, so it must not count as their refusal.
+  const answer = await fetch('api/v1/tenant_limits', { headers: headers(text) }).then(
+    (response) => response.text(),
+    String,
+  );
+  return answer.includes('a token was sent as the tenant');
 }

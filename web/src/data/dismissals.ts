@@ -5,35 +5,52 @@ import { postJson } from './api';
 import type { Finding, FindingList } from './findings';
 import { usePage } from './state';
 import { momentText } from './time';
-import { messageOf } from './use-query';
+import { forget, messageOf } from './use-query';
 import type { Dismissal } from './wire';
 
-/** A finding by its id, or a whole service. */
-export type Dismissed = { id: string } | { service: string };
+/** A finding by its id, or a service, which can be limited to an environment. */
+export type Dismissed = { id: string } | { service: string; environment?: string };
 
 /** Receives the findings whose state has changed. */
 export type OnChange = (changed: Finding[]) => void;
 
-/** Returns the function that dismisses or restores, and then loads the page again. It reports a failure itself. */
+/** The reason for a dismissal, and how long it lasts. */
+export type Terms = Partial<Record<'reason' | 'duration' | 'for_good', string>>;
+
+/** Returns the functions that dismiss and restore, and then run all queries again. */
 export function useDismissals(owner: string | undefined, onChange?: OnChange) {
-  const { state, refresh, notify } = usePage();
-  return async (verb: 'dismiss' | 'restore', what: Dismissed, terms: Record<string, string> = {}): Promise<void> => {
+  const { state, notify } = usePage();
+  const send = async (verb: string, what: Dismissed, terms: Terms, tenant = owner ?? state.tenant): Promise<void> => {
     const route = `api/v1/findings/${verb}${'service' in what ? '-service' : ''}`;
-    const parameters = new URLSearchParams({ ...what, ...terms });
-    try {
-      const call = { tenant: owner ?? state.tenant };
-      const answer = await postJson<Finding | FindingList>(`${route}?${parameters}`, {}, call);
-      onChange?.(('findings' in answer ? answer.findings : [answer]).map((each) => ({ ...each, tenant: owner })));
-      refresh();
-    } catch (error) {
-      notify(`Not ${verb === 'dismiss' ? 'dismissed' : 'restored'}: ${messageOf(error)}`);
-    }
+    // The server refuses empty parameters.
+    const parameters = new URLSearchParams(Object.entries({ ...what, ...terms }).filter(([, value]) => value));
+    const answer = await postJson<Finding | FindingList>(`${route}?${parameters}`, {}, { tenant });
+    onChange?.(('findings' in answer ? answer.findings : [answer]).map((each) => ({ ...each, tenant: owner })));
+    forget();
+  };
+  return {
+    /** The caller reports a failure. */
+    dismiss: (what: Dismissed, terms: Terms, tenant?: string) => send('dismiss', what, terms, tenant),
+    restore: (what: Dismissed) =>
+      void send('restore', what, {}).catch((error: unknown) => notify(`Not restored: ${messageOf(error)}`)),
   };
 }
 
 /** Says what is dismissed and for how long, such as `service dismissed until 11:20`. */
-export const dismissalText = ({ service, until_ms: until }: Dismissal, now: number): string =>
-  `${service ? 'service ' : ''}dismissed ${until ? `until ${momentText(until, now)}` : 'for good'}`;
+export function dismissalText(dismissal: Dismissal, now: number): string {
+  const { service, environment, until_ms: until, for_good: isForGood } = dismissal;
+  const withoutTime = service || isForGood ? 'for good' : 'until it is over';
+  const length = until ? `until ${momentText(until, now)}` : withoutTime;
+  return `${service ? 'service ' : ''}dismissed ${environment ? `in ${environment} ` : ''}${length}`;
+}
+
+/** Whether the dismissal of a service hides a finding. The server decides this itself for those that it stores. */
+export function isCoveredBy({ service, tenant, labels }: Finding, dismissal: Dismissal): boolean {
+  const values = Object.values(labels).map((value) => value.toLowerCase());
+  const wanted = dismissal.environment?.toLowerCase() ?? '';
+  const isThere = !wanted || values.includes(wanted) || wanted.split('/').every((part) => values.includes(part));
+  return dismissal.service === service && dismissal.tenant === tenant && isThere;
+}
 
 /** Says who has dismissed something and why, such as ` by ann: known`. */
 export const reasonText = (by = '', reason = ''): string => (by && ` by ${by}`) + (reason && `: ${reason}`);
@@ -58,18 +75,24 @@ export function withKept(listed: Finding[], kept: KeptRow[], answer: unknown): F
   return rows;
 }
 
-/** Keeps the findings that the user dismisses in a list of open ones, so that this can be undone in place. */
+/**
+ * Keeps the findings that the user dismisses in a list of open ones, so that this can be undone in place. A refresh or
+ * another selection drops them, because somebody else may have changed them since.
+ */
 export function useKeptRows(listed: Finding[], answer: unknown): [Finding[], OnChange] {
-  const [kept, setKept] = useState<KeptRow[]>([]);
-  const rows = withKept(listed, kept, answer);
+  const { state: page, now } = usePage();
+  const selection = JSON.stringify([now, page.service, page.from, page.until, page.findings]);
+  const [kept, setKept] = useState({ selection, rows: [] as KeptRow[] });
+  const rows = withKept(listed, kept.selection === selection ? kept.rows : [], answer);
   const keep: OnChange = (changed) =>
-    setKept(
-      rows.flatMap((row, index) => {
+    setKept({
+      selection,
+      rows: rows.flatMap((row, index) => {
         const { state, dismissal } = changed.find(isSame(row)) ?? row;
         return [state, row.state].includes('dismissed')
           ? [{ index, finding: { ...row, state, dismissal }, answer }]
           : [];
       }),
-    );
+    });
   return [rows, keep];
 }

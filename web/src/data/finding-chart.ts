@@ -46,6 +46,6 @@ export function useFindingChart(finding: Finding, listedTenant: string): SmallSe
   const query = chartQueryOf(finding);
   const needsQuery = !finding.chart && query.type !== '';
   const key = needsQuery ? `finding chart|${tenant}|${JSON.stringify(query)}` : null;
-  const answer = useQuery('', key, (signal) => readSeries(query, { tenant, signal }));
+  const answer = useQuery('', key, (signal) => readSeries(query, { tenant, signal }), { outlastsRefresh: true });
   return finding.chart ?? answer.data;
 }

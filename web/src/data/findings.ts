@@ -4,7 +4,7 @@ import { get, type Call } from './api';
 import { formatMatcher, parseMatchers } from './selector';
 import { fixedRange, timeText, type Instants } from './time';
 import { DEFAULTS, enterTenant, type Side, type State, type TenantChoice } from './url';
-import type { Evidence, Finding, FindingList, Release, ReleaseList, Scope, Verdict } from './wire';
+import type { Dismissal, Evidence, Finding, FindingList, Release, ReleaseList, Scope, Verdict } from './wire';
 
 export type { Evidence, Finding, FindingList, Release as JudgedRelease, Scope, Verdict } from './wire';
 
@@ -23,10 +23,18 @@ export function findingsOf(state: Finding['state'] | 'all', within: Instants | n
   return get('api/v1/findings', { state, ...times, limit: LIMIT }, call);
 }
 
+export async function serviceDismissalsOf(service: string, call: Call): Promise<Dismissal[]> {
+  const list = await get<FindingList>('api/v1/findings', { service, state: 'dismissed', limit: '1' }, call);
+  return list.dismissals ?? [];
+}
+
 export const releasesOf = (call: Call): Promise<ReleaseList> => get('api/v1/releases', { limit: LIMIT }, call);
 
 /** Whether something is wrong now. Advice is about a cost that the service has always had. */
 export const isFault = ({ kind, state }: Finding): boolean => state === 'open' && kind !== 'advice';
+
+/** Names where the affected pods run, such as `production`. It is '' for a whole service. */
+export const environmentOf = ({ environment }: Finding): string => Object.values(environment ?? {}).join('/');
 
 export type Harm = NonNullable<Finding['harm']>;
 

@@ -26,7 +26,8 @@ export interface LinkRange {
   range: Range;
 }
 
-const usesRange = ({ view }: State): boolean => !['files', 'cardinality', 'usage', 'finding'].includes(view);
+const usesRange = ({ view }: State): boolean =>
+  !['files', 'cardinality', 'usage', 'receivers', 'finding'].includes(view);
 
 /** The first range that the view uses, and that the server must read first. */
 export function findUnreadRange(state: State): LinkRange | null {

@@ -38,8 +38,8 @@ export function splitLabels(labels: Record<string, string>): {
 }
 
 export const TRACE_URL_SETTING = 'trace-url';
-/** The tenant's template for the address of a trace, and a function that loads it again. */
-export const TraceUrlContext = createContext({ template: '', reload: () => {} });
+/** The tenant's template for the address of a trace. */
+export const TraceUrlContext = createContext('');
 
 export interface Request {
   traceId: string;

@@ -1,7 +1,7 @@
 // The profiles that the address selects, as a query.
 
 import { useMemo } from 'react';
-import type { Query } from './api';
+import type { Query, Stacks } from './api';
 import { kindLabel, typeFields } from './kinds';
 import { selector } from './selector';
 import { usePage } from './state';
@@ -10,6 +10,13 @@ import { resolve } from './time';
 /** Writes a query as a text that is equal for equal queries. */
 export const queryKey = (tenant: string, { type, kind, selector, start, end, stacks }: Query): string =>
   [tenant, type, kind, selector, start, end, stacks].join('|');
+
+/** Names the profiles, spans or traces to which a graph is narrowed, such as `trace 4bf9…` or `3 spans`. Else ''. */
+export function describeNarrowed({ profileIds, spans, traces }: Omit<Stacks, 'maxNodes'>): string {
+  return Object.entries({ profile: profileIds, span: spans, trace: traces })
+    .flatMap(([noun, ids = []]) => (ids.length > 1 ? `${ids.length} ${noun}s` : ids.map((id) => `${noun} ${id}`)))
+    .join(', ');
+}
 
 /** `key` is null until the type and its kind are known. `label` names the kind. */
 export function useSelection(): { query: Query; key: string | null; label: string } {

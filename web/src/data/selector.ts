@@ -100,7 +100,8 @@ function readQuoted(text: string, at: number): { text: string; end: number } | n
     if (text[i] === mark) return { text: out, end: i + 1 };
     if (text[i] === '\\' && mark !== '`' && i + 1 < text.length) {
       i++;
-      out += text[i] === 'n' ? '\n' : text[i];
+      // Only what `quote` writes is an escape. Before another character, the backslash is meant, as in the pattern `\d`.
+      out += text[i] === 'n' ? '\n' : /["'\\]/.test(text[i]) ? text[i] : `\\${text[i]}`;
     } else out += text[i];
   }
   return null;

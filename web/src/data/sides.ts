@@ -31,6 +31,8 @@ export function sideRange(state: Pick<State, Which>, which: Which, whole: Instan
   return which === 'left' ? { start: whole.start, end: middle } : { start: middle + 1, end: whole.end };
 }
 
+type FirstSides = Pick<State, Which | 'sides'>;
+
 /** The halves of a range are worth comparing if profiles span this much of it. */
 const SPANNED_MIN = 0.75;
 
@@ -38,7 +40,7 @@ const SPANNED_MIN = 0.75;
  * The sides that a comparison opens on: those of the last release in the range, or else the halves of the time that has
  * profiles. Null means the halves of the range.
  */
-export async function firstSides(query: Query, isOneService: boolean, call: Call): Promise<Pick<State, Which> | null> {
+export async function firstSides(query: Query, isOneService: boolean, call: Call): Promise<FirstSides | null> {
   const all = { ...query, stacks: '' };
   const [versions, { total }] = await Promise.all([
     isOneService ? versionsOf(all, call) : null,
@@ -51,12 +53,13 @@ export async function firstSides(query: Query, isOneService: boolean, call: Call
   });
   if (versions && last) {
     const [before, after] = last.map((value) => ({ filter: formatMatcher({ name: versions.label, op: '=', value }) }));
-    return sides(before, after);
+    return { ...sides(before, after), sides: 'release' };
   }
   const { first_ms: first, last_ms: end } = total;
   if (!(end > first) || end - first >= SPANNED_MIN * (query.end - query.start)) return null;
   const middle = Math.floor((first + end) / 2);
-  return sides(fixedRange({ start: first - 1, end: middle }), fixedRange({ start: middle + 1, end: end + 1 }));
+  const halves = sides(fixedRange({ start: first - 1, end: middle }), fixedRange({ start: middle + 1, end: end + 1 }));
+  return { ...halves, sides: 'profiled' };
 }
 
 /** Says how a side differs from the common selection, such as `version="1.4.0"` or `cart, 10:00 – 10:30`. */
@@ -111,6 +114,13 @@ export function withRanges(
   const before = BEFORE.find((each) => each.value === value);
   if (!before) return { left: { ...left, from: '', until: '' }, right: { ...right, from: '', until: '' } };
   return { left: { ...left, ...earlier({ from, until }, before.days, now) }, right: { ...right, from, until } };
+}
+
+/** Returns the change to another range of the page. Sides that are an entry of `BEFORE` move with it. */
+export function withPageRange(state: State, range: Range, now: number): Partial<State> {
+  const choice = state.view === 'compare' ? rangesOf(state, now) : '';
+  const follows = BEFORE.some(({ value }) => value === choice);
+  return { ...range, ...(follows ? withRanges({ ...state, ...range }, choice, now) : {}) };
 }
 
 /** Returns the title of a comparison, such as `shop · CPU · diff` or `shop · CPU → cart · CPU`. */

@@ -23,6 +23,7 @@ export function usePlaces(query: Query, tenant: string, ready: boolean): Readonl
       const { places = {} } = await readings(query, { include: ['places'], limit: TABLE_ROWS }, { tenant, signal });
       return new Map(Object.entries(places));
     },
+    { outlastsRefresh: true },
   );
   return answer.data ?? NONE;
 }

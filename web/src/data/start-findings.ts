@@ -2,6 +2,7 @@
 // one in the past, the server also computes incidents on demand and returns them with the marks.
 
 import { useMemo } from 'react';
+import { isCoveredBy } from './dismissals';
 import { findingsOf, harmOf, type Finding } from './findings';
 import { marksOf } from './overview';
 import type { Instants } from './time';
@@ -52,8 +53,7 @@ export function useStartFindings({ tenant, findings: which }: State, range: Inst
     findingsOf('dismissed', null, { tenant, signal }),
   );
   const { all, total } = useMemo(() => {
-    const isHeard = ({ service, tenant: owner }: Finding) =>
-      !list?.dismissals?.some((each) => each.service === service && each.tenant === owner);
+    const isHeard = (finding: Finding) => !list?.dismissals?.some((dismissal) => isCoveredBy(finding, dismissal));
     const known = [...(list?.findings ?? []), ...(dismissed.data?.findings ?? [])];
     const computed = withoutStored(markList?.findings ?? [], known).filter(isHeard);
     const all = [...computed, ...(list?.findings ?? [])].sort((a, b) => Number(!harmOf(a)) - Number(!harmOf(b)));

@@ -2,6 +2,7 @@
 // such as typing.
 
 import { createContext, useCallback, useContext, useEffect, useState } from 'react';
+import { findToken } from './auth';
 import type { Kind } from './kinds';
 import { fixedRange, rangeProblem, resolve, type Range } from './time';
 import { closestType } from './types';
@@ -40,10 +41,15 @@ export function impliedBy(patch: Partial<State>, before: State): Partial<State> 
     ...('profile' in patch ? { about: '' } : {}),
     ...('view' in patch || 'type' in patch || 'filter' in patch ? { cell: '' } : {}),
     ...(before.finding && ('view' in patch || 'service' in patch) ? { finding: '' } : {}),
+    ...(before.alert && leavesPlace(patch, before) ? { alert: '', since: '' } : {}),
+    ...(before.sides === 'profiled' && ('left' in patch || 'right' in patch) ? { sides: 'release' as const } : {}),
     ...(emptiesSides ? { sides: 'halves' as const } : {}),
     ...(otherType ? { left: { ...before.left, type: '' }, right: { ...before.right, type: '' } } : {}),
   };
 }
+
+const leavesPlace = (patch: Partial<State>, before: State): boolean =>
+  (['view', 'service', 'tenant'] as const).some((field) => field in patch && patch[field] !== before[field]);
 
 /** Returns the state after a change. */
 export function patched(before: State, patch: Partial<State>): State {
@@ -90,10 +96,19 @@ export function zoomedOut({ zoomed }: State): Partial<State> | null {
   return last ? { ...last, zoomed: formatZooms(ranges) } : null;
 }
 
+/** Reads the state from the address. A token in place of the tenant, as old links can have it, is removed from both. */
+function readAddress(): State {
+  const state = parse(location.search);
+  if (!findToken(state.tenant)) return state;
+  const cleaned = { ...state, tenant: '' };
+  history.replaceState(null, '', `${location.pathname}${format(cleaned)}`);
+  return cleaned;
+}
+
 export function useUrlState(): [State, Update] {
-  const [state, setState] = useState(() => parse(location.search));
+  const [state, setState] = useState(readAddress);
   useEffect(() => {
-    const back = () => setState(parse(location.search));
+    const back = () => setState(readAddress());
     addEventListener('popstate', back);
     return () => removeEventListener('popstate', back);
   }, []);

@@ -35,7 +35,12 @@ export function base64(bytes: Uint8Array): string {
   return out;
 }
 
-/** Sends a file as if it was recorded now. Returns what the server left out, in sentences. */
-export function send(upload: Upload, service: string, call: Call): Promise<string[]> {
-  return ingest({ name: service, now: 'true', spyName: 'upload' }, upload.bytes, 'application/octet-stream', call);
+/**
+ * Sends a file as if it was recorded now, as `flamelake push --now` does. Returns what the server left out or warns of,
+ * in sentences.
+ */
+export function send({ name: fileName, bytes }: Upload, service: string, call: Call): Promise<string[]> {
+  // In front of the braces, the server would take the end of a name such as `api.cpu` for what the file measures.
+  const name = `upload{service_name="${service.replace(/["\\]/g, '\\$&')}"}`;
+  return ingest({ name, fileName, now: 'true', spyName: 'flamelake-push' }, bytes, 'application/octet-stream', call);
 }

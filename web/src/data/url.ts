@@ -17,6 +17,7 @@ export type View =
   | 'files'
   | 'cardinality'
   | 'usage'
+  | 'receivers'
   | 'finding';
 export type Pane =
   'both' | 'flame' | 'table' | 'tree' | 'sandwich' | 'inverted' | 'calls' | 'lines' | 'trend' | 'changes';
@@ -119,10 +120,15 @@ export interface State {
   finding: string;
   /** The labels of one of the team's own alerts, which the start page explains: `pod=cart-0,namespace=shop`. */
   alert: string;
+  /** When that alert fired. Empty for now. */
+  since: string;
   /** Whether a comparison shows all its controls. */
   controls: 'few' | 'all';
-  /** What two empty sides mean: the last release if the range has one, or always the halves of the range. */
-  sides: 'release' | 'halves';
+  /**
+   * What two empty sides mean: the last release if the range has one, or always the halves of the range. `profiled`
+   * says that the page has chosen the sides, as the halves of the time that has profiles, and keeps them up to date.
+   */
+  sides: 'release' | 'halves' | 'profiled';
   left: Side;
   right: Side;
 }
@@ -183,6 +189,7 @@ export const DEFAULTS: State = {
   findings: 'open',
   finding: '',
   alert: '',
+  since: '',
   controls: 'few',
   sides: 'release',
   left: SIDE,
@@ -201,6 +208,7 @@ const CHOICES: Partial<Record<keyof State, readonly string[]>> = {
     'files',
     'cardinality',
     'usage',
+    'receivers',
     'finding',
   ],
   findings: ['open', 'all', 'releases'],
@@ -217,7 +225,7 @@ const CHOICES: Partial<Record<keyof State, readonly string[]>> = {
   rank: ['functions', 'packages'],
   rows: ['own', 'all'],
   controls: ['few', 'all'],
-  sides: ['release', 'halves'],
+  sides: ['release', 'halves', 'profiled'],
 };
 
 /** The choices for the fields `nodes`, `top`, `sure` and `least`. */

@@ -1,14 +1,19 @@
 // Runs one query of a component. It starts when its key changes, and is aborted when the key changes again. Answers are
 // cached, so that going back is fast.
+//
+// An answer belongs to the request that got it. It stays on the screen while the next one loads. If that fails, it
+// stays only if the user has asked for nothing else than a refresh.
 
-import { useCallback, useEffect, useRef, useState } from 'react';
+import { useCallback, useEffect, useRef, useState, useSyncExternalStore } from 'react';
 import { begin } from './activity';
 import { ApiError } from './api';
+import { onNewCaller } from './auth';
 
 export interface QueryState<T> {
   data: T | undefined;
   /**
-   * Whether `data` belongs to an older key, because the current query is still running, has failed or was cancelled.
+   * Whether the current query has no answer, because it is still running, has failed or was cancelled. If there is
+   * `data`, it is that of an older key.
    */
   stale: boolean;
   loading: boolean;
@@ -22,17 +27,21 @@ export interface QueryState<T> {
 /** How many answers are cached. A flame graph of 200,000 nodes takes about 10 MB. */
 const KEPT = 24;
 const cache = new Map<string, unknown>();
-let epoch = 0;
-let asker = 0;
+onNewCaller(() => cache.clear());
 
-/**
- * Empties the cache, so that queries run again at the next render. Background queries run again only for an `other`
- * user.
- */
-export function forget(who: 'same' | 'other' = 'same'): void {
-  epoch++;
-  if (who === 'other') asker++;
+let refreshes = 0;
+const listeners = new Set<() => void>();
+
+function onRefresh(listener: () => void): () => void {
+  listeners.add(listener);
+  return () => listeners.delete(listener);
+}
+
+/** Empties the cache, and runs all queries again. */
+export function forget(): void {
+  refreshes++;
   cache.clear();
+  for (const listener of listeners) listener();
 }
 
 function remember(key: string, data: unknown): void {
@@ -46,40 +55,39 @@ function remember(key: string, data: unknown): void {
 
 export type Run<T> = (signal: AbortSignal, progress: (bytes: number) => void) => Promise<T>;
 
+interface Options {
+  /** Whether a refresh leaves the answer as it is, because it is costly and hardly changes. */
+  outlastsRefresh?: boolean;
+}
+
+interface Held<T> {
+  /** The key to which `data` belongs. */
+  key: string | null;
+  data: T | undefined;
+  loading: boolean;
+  failure: { key: string; error: string | null; code: string; cancelled: boolean } | null;
+}
+
+const NOTHING = { key: null, data: undefined, loading: false, failure: null };
+
 /**
  * Runs a query. `question` is its key, which must be equal only for equal queries, or null to run nothing. `label`
  * names it in the progress box. A query without a label runs in the background.
  */
-export function useQuery<T>(label: string, question: string | null, run: Run<T>): QueryState<T> {
-  const key = question && `${label ? epoch : `${asker}+`} ${question}`;
-  const [state, setState] = useState<{
-    key: string | null;
-    data: T | undefined;
-    loading: boolean;
-    error: string | null;
-    code: string;
-    cancelled: boolean;
-  }>({
-    key: null,
-    data: undefined,
-    loading: false,
-    error: null,
-    code: '',
-    cancelled: false,
-  });
+export function useQuery<T>(label: string, question: string | null, run: Run<T>, options: Options = {}): QueryState<T> {
+  const refresh = useSyncExternalStore(onRefresh, () => (options.outlastsRefresh ? 0 : refreshes));
+  const key = question && `${refresh} ${question}`;
+  const [held, setHeld] = useState<Held<T>>(NOTHING);
   const [attempt, setAttempt] = useState(0);
   const latest = useRef(run);
   latest.current = run;
+  /** The address of the page and the number of refreshes when `held.data` was last the current answer. */
+  const shownAt = useRef({ address: '', refresh });
+  if (held.key === key) shownAt.current = { address: location.search, refresh };
 
   useEffect(() => {
-    if (key === null) {
-      setState({ key: null, data: undefined, loading: false, error: null, code: '', cancelled: false });
-      return;
-    }
-    if (cache.has(key)) {
-      setState({ key, data: cache.get(key) as T, loading: false, error: null, code: '', cancelled: false });
-      return;
-    }
+    if (key === null) return setHeld(NOTHING);
+    if (cache.has(key)) return setHeld({ ...NOTHING, key, data: cache.get(key) as T });
     const abort = new AbortController();
     let byUser = false;
     const { progress, end } = label
@@ -88,45 +96,35 @@ export function useQuery<T>(label: string, question: string | null, run: Run<T>)
           abort.abort();
         })
       : { progress: () => {}, end: () => {} };
-    setState((before) => ({ ...before, loading: true, error: null, code: '', cancelled: false }));
+    setHeld((before) => ({ ...before, loading: true, failure: null }));
     latest.current(abort.signal, progress).then(
       (data) => {
         end();
         if (abort.signal.aborted) return;
         remember(key, data);
-        setState({ key, data, loading: false, error: null, code: '', cancelled: false });
+        setHeld({ ...NOTHING, key, data });
       },
       (error: unknown) => {
         end();
         if (abort.signal.aborted && !byUser) return;
-        setState((before) => ({
-          ...before,
-          loading: false,
-          error: byUser ? null : messageOf(error),
-          code: error instanceof ApiError ? error.code : '',
-          cancelled: byUser,
-        }));
+        const code = error instanceof ApiError ? error.code : '';
+        const failure = { key, error: byUser ? null : messageOf(error), code, cancelled: byUser };
+        const isOnlyRefresh = shownAt.current.address === location.search && shownAt.current.refresh < refresh;
+        setHeld((before) => ({ ...(isOnlyRefresh || before.key === key ? before : NOTHING), loading: false, failure }));
       },
     );
     return () => {
       abort.abort();
       end();
     };
-  }, [key, label, attempt]);
+  }, [key, refresh, label, attempt]);
 
   const retry = useCallback(() => {
     if (key) cache.delete(key);
     setAttempt((count) => count + 1);
   }, [key]);
-  return {
-    data: state.data,
-    stale: state.key !== key,
-    loading: state.loading,
-    error: state.error,
-    code: state.code,
-    cancelled: state.cancelled,
-    retry,
-  };
+  const { error = null, code = '', cancelled = false } = held.failure?.key === key ? held.failure : {};
+  return { data: held.data, stale: held.key !== key, loading: held.loading, error, code, cancelled, retry };
 }
 
 export function messageOf(error: unknown): string {

@@ -2,9 +2,10 @@
 // (`crates/clients/cli/src/output/html.rs`).
 
 import { formatSigned, formatValue } from '../data/units';
-import type { FunctionRow } from '../flame/functions';
+import { diffBuckets, diffPalette } from '../flame/color';
+import { change, type FunctionRow } from '../flame/functions';
 import { escape, svg } from '../flame/svg';
-import { wholes, type FlameTree } from '../flame/tree';
+import type { FlameTree } from '../flame/tree';
 import { describeNode } from '../ui/tooltip';
 import template from './page.html?raw';
 
@@ -20,7 +21,10 @@ export interface ExportedPage {
   unit: string;
 }
 
-/** A row of the page's table. In a diff, `change` is by how much `own` exceeds the baseline's. */
+/**
+ * A row of the page's table. In a diff, `change` is by how much `own` exceeds the baseline's. If shares are compared, it
+ * is in percentage points.
+ */
 interface PageFunction {
   name: string;
   own: number;
@@ -28,20 +32,20 @@ interface PageFunction {
   change: number;
 }
 
-/**
- * Returns the factor for the baseline's costs. If shares are compared, it brings them to the size of the other side.
- */
-function baselineFactor({ sides }: FlameTree): number {
-  const [left, right] = sides ? wholes(sides) : [1, 1];
-  return right / (left || 1);
+/** In a diff, a node has the colour that it has in the web UI, where a change within the noise has none. */
+function listNodes(tree: FlameTree): (number | string)[][] {
+  const { sides } = tree;
+  const buckets = sides && diffBuckets(tree);
+  const colours = diffPalette('light');
+  const valuesOf = (node: number) =>
+    sides && buckets ? [sides.rightSelf[node], sides.leftSelf[node], colours[buckets[node]]] : [tree.self[node], 0];
+  return Array.from(tree.parent, (parent, node) => [parent, tree.name[node], ...valuesOf(node)]).slice(1);
 }
 
-function listNodes(tree: FlameTree): number[][] {
-  const { sides } = tree;
-  const factor = baselineFactor(tree);
-  const costsOf = (node: number) =>
-    sides ? [sides.rightSelf[node], sides.leftSelf[node] * factor] : [tree.self[node], 0];
-  return Array.from(tree.parent, (parent, node) => [parent, tree.name[node], ...costsOf(node)]).slice(1);
+/** Lists the nodes with only the names that they use. A part of a tree still has the names of the whole. */
+function listNamedNodes(tree: FlameTree) {
+  const used = new Set(tree.name);
+  return { names: tree.names.map((name, i) => (used.has(i) ? name : '')), nodes: listNodes(tree) };
 }
 
 function listFunctions({ tree, rows }: ExportedPage): PageFunction[] {
@@ -49,21 +53,22 @@ function listFunctions({ tree, rows }: ExportedPage): PageFunction[] {
     return rows
       .map((row) => ({ name: row.label, own: row.self, total: row.total, change: 0 }))
       .sort((a, b) => b.own - a.own);
-  const factor = baselineFactor(tree);
+  const { byShare, leftTicks, rightTicks } = tree.sides;
   return rows
     .map((row) => ({
       name: row.label,
       own: row.rightSelf,
       total: row.rightTotal,
-      change: row.rightSelf - row.leftSelf * factor,
+      change: byShare ? change(row, leftTicks, rightTicks, 'self') : row.rightSelf - row.leftSelf,
     }))
     .sort((a, b) => Math.abs(b.change) - Math.abs(a.change));
 }
 
-function drawTable(functions: PageFunction[], unit: string, compares: boolean): string {
+function drawTable(functions: PageFunction[], unit: string, { sides }: FlameTree): string {
   const format = (value: number) => formatValue(value, unit);
-  const rowOf = (tag: string, [change, ...others]: string[]) => {
-    const cells = (compares ? [change, ...others] : others).map((text) => `<${tag}>${escape(text)}</${tag}>`);
+  const formatChange = sides?.byShare ? (points: number) => `${points.toFixed(2)} points` : format;
+  const rowOf = (tag: string, [changed, ...others]: string[]) => {
+    const cells = (sides ? [changed, ...others] : others).map((text) => `<${tag}>${escape(text)}</${tag}>`);
     return `<tr>${cells.join('')}</tr>`;
   };
   const listed = functions.slice(0, STATIC_ROWS);
@@ -71,8 +76,8 @@ function drawTable(functions: PageFunction[], unit: string, compares: boolean): 
     '<table cellpadding="3">',
     listed.length < functions.length ? `<caption>${listed.length} of ${functions.length} functions</caption>` : '',
     rowOf('th', ['Change of self', 'Self', 'Total', 'Function']),
-    ...listed.map(({ name, own, total, change }) =>
-      rowOf('td', [formatSigned(change, format), format(own), format(total), name]),
+    ...listed.map((row) =>
+      rowOf('td', [formatSigned(row.change, formatChange), format(row.own), format(row.total), row.name]),
     ),
     '</table>',
   ].join('\n');
@@ -97,7 +102,7 @@ function drawWithoutScripts({ title, notes, tree, unit }: ExportedPage, function
     `<h1>${escape(title)}</h1>`,
     ...notes.map((note) => `<p>${escape(note)}</p>`),
     graph,
-    drawTable(functions, unit, tree.sides !== null),
+    drawTable(functions, unit, tree),
   ].join('\n');
 }
 
@@ -109,8 +114,8 @@ export function toHtml(page: ExportedPage): string {
     notes,
     unit,
     compares: tree.sides !== null,
-    names: tree.names,
-    nodes: listNodes(tree),
+    wholes: tree.sides?.byShare ? [tree.sides.leftTicks, tree.sides.rightTicks] : undefined,
+    ...listNamedNodes(tree),
     functions,
   };
   // Without `<`, no name can end the element that holds the data.

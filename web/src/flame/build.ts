@@ -179,6 +179,29 @@ function innermostCalls(tree: FlameTree, name: number): Int32Array {
   return owners;
 }
 
+/**
+ * Keeps the stacks that begin with the call path `path`. `isNamed` says whether a frame's name stands for a function of
+ * that path.
+ */
+export function stacksBeginningWith(
+  tree: FlameTree,
+  path: readonly string[],
+  isNamed = (frame: string, name: string) => frame === name,
+): FlameTree {
+  if (path.length === 0) return tree;
+  const builder = new Builder(tree.names, tree, tree.name[0]);
+  const map = new Int32Array(tree.x.length).fill(-1);
+  map[0] = 0;
+  for (let node = 1; node < map.length; node++) {
+    const parent = map[tree.parent[node]];
+    const depth = tree.depth[node];
+    if (parent < 0 || (depth <= path.length && !isNamed(tree.names[tree.name[node]], path[depth - 1]))) continue;
+    map[node] = builder.child(parent, tree.name[node]);
+    if (depth >= path.length) builder.addSelf(map[node], node);
+  }
+  return builder.finish();
+}
+
 /** The same tree with the heaviest of siblings on the left. */
 export function leftHeavy(tree: FlameTree): FlameTree {
   const builder = new Builder(tree.names, tree, tree.name[0] ?? 0);

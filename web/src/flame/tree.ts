@@ -234,6 +234,12 @@ export function scaledSides(tree: FlameTree, left: number, right: number, byShar
   return next;
 }
 
+/** Returns the fraction that a node has of each side of a diff, or undefined for another tree. */
+export function fractionsOfSides({ sides }: FlameTree, node: number): number[] | undefined {
+  if (!sides) return undefined;
+  return [sides.leftTotal, sides.rightTotal].map((totals) => totals[node] / (totals[0] || 1));
+}
+
 /** The total of each node, given a value of its own for each. */
 export function sumUp(tree: FlameTree, self: Float64Array): Float64Array {
   const totals = self.slice();

@@ -31,6 +31,7 @@ const Spans = loadedOnUse(async () => (await import('../views/spans')).Spans);
 const Trace = loadedOnUse(async () => (await import('../views/trace')).Trace);
 const Cardinality = loadedOnUse(async () => (await import('../views/cardinality')).Cardinality);
 const Welcome = loadedOnUse(async () => (await import('../views/welcome')).Welcome);
+const Receivers = loadedOnUse(async () => (await import('../views/receivers')).Receivers);
 const Usage = loadedOnUse(async () => (await import('../views/usage')).default);
 
 const NO_NAMES: string[] = [];
@@ -59,6 +60,13 @@ export function MainView({ scope, theme, upload }: Props) {
         <main {...main}>
           <h1 className="sr-only">Usage and limits</h1>
           <Usage tenant={state.tenant} month={state.month} chooseMonth={(month) => update({ month })} barred={barred} />
+        </main>
+      );
+    case 'receivers':
+      return (
+        <main {...main}>
+          <h1 className="sr-only">Receivers of findings</h1>
+          <Receivers />
         </main>
       );
     case 'cardinality':

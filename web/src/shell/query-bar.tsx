@@ -3,6 +3,7 @@
 import { useMemo } from 'react';
 import { NO_KINDS } from '../data/kinds';
 import { ALL, serviceLabel } from '../data/selector';
+import { withPageRange } from '../data/sides';
 import { usePage } from '../data/state';
 import { OF_SERVICE } from '../data/url';
 import { KindPicker } from '../ui/kind-picker';
@@ -31,7 +32,7 @@ export function QueryBar({ scope }: { scope: Scope }) {
         value={state}
         now={now}
         longest={longest.data ?? Number.POSITIVE_INFINITY}
-        apply={(next) => update({ ...next })}
+        apply={(next) => update(withPageRange(state, next, now))}
       />
       <Refresh isLive={state.until === 'now'} isCompact={isCompact} />
     </div>

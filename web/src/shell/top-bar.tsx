@@ -5,8 +5,8 @@ import { heatmap } from '../data/api';
 import { ALL } from '../data/selector';
 import { usePage } from '../data/state';
 import { leaveTenant, OF_SERVICE, type View } from '../data/url';
-import { useQuery } from '../data/use-query';
-import { Access, barred } from '../ui/access';
+import { useQuery, type Run } from '../data/use-query';
+import { Access } from '../ui/access';
 import { Icon } from '../ui/icons';
 import { PageLink } from '../ui/page-link';
 import { Popover } from '../ui/popover';
@@ -25,9 +25,10 @@ const VIEWS: { value: View; text: string; key: string }[] = [
   { value: 'files', text: 'Files', key: '6' },
   { value: 'cardinality', text: 'Label counts', key: '7' },
   { value: 'usage', text: 'Usage', key: '8' },
+  { value: 'receivers', text: 'Receivers', key: '9' },
 ];
 /** These views are in a menu. One gets a tab while it is open, and Spans also if the service has spans. */
-const RARE_VIEWS: View[] = ['heatmap', 'spans', 'cardinality', 'usage'];
+const RARE_VIEWS: View[] = ['heatmap', 'spans', 'cardinality', 'usage', 'receivers'];
 /** Only this last part of the range is searched for spans, because that reads samples. */
 const SPANS_SECONDS = 300;
 
@@ -41,11 +42,13 @@ export interface MenuAction {
 function useHasSpans({ isFleet, hasRange, typeIds, kindsSelector, range }: Scope): boolean {
   const { tenant, service, type } = usePage().state;
   const isOneSelection = hasRange && !isFleet && service !== ALL && typeIds?.includes(type);
-  const answer = useQuery('', isOneSelection ? `has spans|${tenant}|${service}|${type}` : null, async (signal) => {
+  const look: Run<boolean> = async (signal) => {
     const query = { type, selector: kindsSelector, start: range.end - SPANS_SECONDS * 1000, end: range.end };
     const slots = await heatmap(query, SPANS_SECONDS, true, { tenant, signal });
     return slots.some(({ counts }) => counts.some(Boolean));
-  });
+  };
+  const key = isOneSelection ? `has spans|${tenant}|${service}|${type}` : null;
+  const answer = useQuery('', key, look, { outlastsRefresh: true });
   return !isFleet && answer.data === true;
 }
 
@@ -71,7 +74,7 @@ export function TopBar({ scope, actions }: { scope: Scope; actions: MenuAction[]
       <ViewMenu scope={scope} views={views} actions={actions} />
       <span className="spacer" />
       <RefusalsMark />
-      <Access isAsked={Boolean(scope.refused || barred(scope.longest.code, ''))} />
+      <Access refusal={scope.refused ? scope.known.code || scope.longest.code : scope.longest.code} />
       <button
         type="button"
         className="button quiet"

@@ -16,7 +16,7 @@ import { barred } from '../ui/access';
 import type { LinkTimes } from './use-link-times';
 
 /** These views have no bar to choose a service and a time range. */
-const STANDALONE_VIEWS: View[] = ['files', 'cardinality', 'usage', 'finding'];
+const STANDALONE_VIEWS: View[] = ['files', 'cardinality', 'usage', 'receivers', 'finding'];
 
 export type Scope = ReturnType<typeof useScope>;
 
@@ -126,7 +126,12 @@ export function useDefaultChoices(state: State, update: Update, scope: Scope): v
   const hasNoFindings = findings.isAnswered && !findings.isStale && findings.total === 0;
   // The start page is skipped if it would list a single service and no findings.
   const skipsList =
-    !state.service && !pasted && state.view === 'explore' && hasNoFindings && !state.tenant.includes('~');
+    !state.service &&
+    !pasted &&
+    !state.alert &&
+    state.view === 'explore' &&
+    hasNoFindings &&
+    !state.tenant.includes('~');
   const onlyService = useOnlyService(state.tenant, scope, skipsList);
   useEffect(() => {
     if (onlyService !== undefined) update({ service: onlyService }, 'replace');

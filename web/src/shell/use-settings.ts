@@ -1,22 +1,13 @@
 // The tenant's settings that change the whole page.
 
-import { useMemo } from 'react';
-import { namesSeveralTenants, rpc } from '../data/api';
+import { namesSeveralTenants } from '../data/api';
 import { TRACE_URL_SETTING } from '../data/requests';
+import { readSettings } from '../data/shared-settings';
 import { useQuery } from '../data/use-query';
 
-export function useTenantSettings(tenant: string) {
+export function useTenantSettings(tenant: string): { banner: string; traceUrl: string } {
   // A query of several tenants has no settings.
-  const settings = useQuery('', namesSeveralTenants(tenant) ? null : `settings|${tenant}`, async (signal) => {
-    const { settings: all = [] } = await rpc<{ settings?: { name: string; value?: string }[] }>(
-      'settings.v1.SettingsService/Get',
-      {},
-      { tenant, signal },
-    );
-    return new Map(all.map(({ name, value = '' }) => [name, value]));
-  });
-  const valueOf = (name: string) => (!settings.stale && settings.data?.get(name)) || '';
-  const template = valueOf(TRACE_URL_SETTING);
-  const traceUrl = useMemo(() => ({ template, reload: settings.retry }), [template, settings.retry]);
-  return { banner: valueOf('banner'), traceUrl };
+  const key = namesSeveralTenants(tenant) ? null : `settings|${tenant}`;
+  const { data } = useQuery('', key, (signal) => readSettings({ tenant, signal }));
+  return { banner: data?.get('banner') ?? '', traceUrl: data?.get(TRACE_URL_SETTING) ?? '' };
 }

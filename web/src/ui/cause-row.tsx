@@ -28,6 +28,8 @@ export interface Cause {
   /** What narrows the service down, such as its tenant, a version or a pod. */
   qualifiers: (string | undefined)[];
   function: string;
+  /** A few frames from the entry of the request to where the cost is spent. One of them is `function`. */
+  path?: string[];
   place?: Place | null;
   /** The measurement before and now. */
   change: string;
@@ -60,17 +62,24 @@ export function CauseRow({ cause, to, className, action, children }: Props) {
   );
 }
 
+const STEP = ' › ';
+const frameText = (name: string) => withoutArguments(shortName(name));
+
 function Cells({ cause }: { cause: Cause }) {
-  const { service, function: name, place, change, cost, time, chart } = cause;
+  const { service, function: name, path = [], place, change, cost, time, chart } = cause;
   const qualifiers = cause.qualifiers.filter(Boolean).join(' · ');
+  const at = path.indexOf(name);
+  const [callers, callees] = at < 0 ? [[], []] : [path.slice(0, at), path.slice(at + 1)];
   return (
     <>
       <span className="finding-service">
         <b>{service}</b> {qualifiers && <small>{qualifiers}</small>}
       </span>
       <span className="finding-function">
-        {name && <code title={name}>{withoutArguments(shortName(name))}</code>}{' '}
+        {callers.length > 0 && <small title={callers.join(STEP)}>{callers.map(frameText).join(STEP) + STEP}</small>}
+        {name && <code title={name}>{frameText(name)}</code>}{' '}
         {place && <small title={place.file}>{fileLine(place)}</small>}
+        {callees.length > 0 && <small title={callees.join(STEP)}>{STEP + callees.map(frameText).join(STEP)}</small>}
       </span>
       <span className="finding-change">
         <span>{change}</span> {cost && <small className="finding-cost">{cost}</small>}

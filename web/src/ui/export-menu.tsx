@@ -1,5 +1,6 @@
 // The menu that exports what is shown.
 
+import { messageOf } from '../data/use-query';
 import { Icon } from './icons';
 import { Popover } from './popover';
 
@@ -9,7 +10,15 @@ export interface ExportItem {
   run: () => void | Promise<void>;
 }
 
-export function ExportMenu({ items, fail }: { items: ExportItem[]; fail: (message: string) => void }) {
+interface Props {
+  /** Says what the files will hold, or why none can be saved. */
+  title: string;
+  items: ExportItem[];
+  isReady: boolean;
+  fail: (message: string) => void;
+}
+
+export function ExportMenu({ title, items, isReady, fail }: Props) {
   return (
     <Popover
       label="Export"
@@ -23,15 +32,17 @@ export function ExportMenu({ items, fail }: { items: ExportItem[]; fail: (messag
       }
     >
       {(close) => (
-        <div className="choices">
+        <div className="choices exports">
+          <p className="panel-title">{title}</p>
           {items.map((item) => (
             <button
               type="button"
-              key={item.text}
+              key={`${item.text} ${item.note}`}
+              disabled={!isReady}
               className="option"
               onClick={() => {
                 close();
-                Promise.resolve(item.run()).catch((error: Error) => fail(error.message));
+                Promise.resolve(item.run()).catch((error: unknown) => fail(messageOf(error)));
               }}
             >
               <span className="option-text">{item.text}</span>

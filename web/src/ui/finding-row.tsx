@@ -2,7 +2,7 @@
 
 import { dismissalText, type OnChange } from '../data/dismissals';
 import { useFindingChart } from '../data/finding-chart';
-import { findingState, harmOf, isFault, type Finding } from '../data/findings';
+import { environmentOf, findingState, harmOf, isFault, type Finding } from '../data/findings';
 import { usePage } from '../data/state';
 import { momentText } from '../data/time';
 import { CauseRow, periodText, type Cause } from './cause-row';
@@ -30,7 +30,10 @@ export function timeText(finding: Finding, now: number): string {
 }
 
 /** Returns what narrows down the service of a finding. */
-export const qualifierOf = ({ kind, version, process }: Finding): string => (kind === 'regression' ? version : process);
+export const qualifierOf = (finding: Finding): string =>
+  [environmentOf(finding), finding.kind === 'regression' ? finding.version : finding.process]
+    .filter(Boolean)
+    .join(' · ');
 
 export function FindingRow({ finding, onChange }: { finding: Finding; onChange?: OnChange }) {
   const { state, now } = usePage();
@@ -44,6 +47,7 @@ export function FindingRow({ finding, onChange }: { finding: Finding; onChange?:
     service: finding.service,
     qualifiers: [finding.tenant, qualifierOf(finding)],
     function: finding.function,
+    path: finding.path,
     place: finding.place,
     // A finding that an earlier release has stored has only its summary.
     change: finding.change || finding.summary,

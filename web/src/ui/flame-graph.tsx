@@ -20,7 +20,7 @@ import { copy } from '../data/share';
 import { isFold } from '../flame/fold';
 import { fullHeight, nodeAt, placeOf } from '../flame/layout';
 import { move, type Direction } from '../flame/move';
-import { parseSpan, same, showing, spanOf } from '../flame/zoom';
+import { parseSpan, same, showing, spanOf, type Span } from '../flame/zoom';
 import { fitMenu, NodeMenu, type MenuItem, type Position } from './flame-graph/node-menu';
 import { ROW_HEIGHT, useCanvases, type Canvases, type Picture } from './flame-graph/use-canvases';
 import { useDrag } from './flame-graph/use-drag';
@@ -30,6 +30,8 @@ import { describeNode, Tooltip } from './tooltip';
 export interface FlameHandle {
   canvas: () => HTMLCanvasElement | null;
   focus: () => void;
+  /** Returns what is drawn, for an export. */
+  picture: () => Picture & { label: string; span: Span };
 }
 
 interface Props extends Picture {
@@ -249,10 +251,11 @@ export function FlameGraph(props: Props) {
   const { scroller, canvas } = canvases;
   const pointerHandlers = usePointer(props, controls);
   const description = useId();
-  useImperativeHandle(ref, () => ({ canvas: () => canvas.current, focus: () => scroller.current?.focus() }), [
-    canvas,
-    scroller,
-  ]);
+  useImperativeHandle(ref, () => ({
+    canvas: () => canvas.current,
+    focus: () => scroller.current?.focus(),
+    picture: () => ({ ...props, span: controls.shown.current.span }),
+  }));
   const onKeyDown = (event: KeyboardEvent) => {
     if (event.ctrlKey || event.metaKey || event.altKey || !handleKey(event, props, controls)) return;
     event.preventDefault();

@@ -1,7 +1,9 @@
 // The loading, error and cancelled states around the result of a query.
 
+import { TENANT_NEEDED } from '../data/api';
 import type { QueryState } from '../data/use-query';
 import { Notice } from './notice';
+import { ChooseTenant } from './tenant-choice';
 
 /** Stands for a result that is still loading. */
 export function Skeleton() {
@@ -16,6 +18,7 @@ export function Skeleton() {
 
 /** Shows the result of a query, and says why it is missing or outdated. */
 export function GraphState<T>({ query, children }: { query: QueryState<T>; children: React.ReactNode }) {
+  if (query.code === TENANT_NEEDED) return <ChooseTenant message={query.error ?? ''} />;
   const before = query.data !== undefined;
   const kept = before ? ' The previous result is still shown.' : '';
   const problem = query.error ? (

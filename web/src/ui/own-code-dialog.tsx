@@ -1,16 +1,17 @@
 // Lists a service's packages with whether they count as own code, and stores the tenant's corrections.
 
 import { useState } from 'react';
-import { rpc, type Call, type Query } from '../data/api';
+import { ApiError, type Call, type Query } from '../data/api';
 import { readings } from '../data/readings';
 import { useSelection } from '../data/selection';
-import { formatTerms, parseTerms } from '../data/stacks';
+import { changeSetting, readSettings, replacing } from '../data/shared-settings';
+import { formatTerms, parseTerms, type Term } from '../data/stacks';
 import { usePage } from '../data/state';
 import { formatShare } from '../data/units';
-import { messageOf, useQuery } from '../data/use-query';
+import { forget, useQuery } from '../data/use-query';
 import { Dialog } from './dialog';
+import { Failure } from './tenant-choice';
 
-const SETTINGS = 'settings.v1.SettingsService';
 const PACKAGES_MAX = 1000;
 
 /** Loads the packages of a query, own code first, and the corrections that are stored in the setting `name`. */
@@ -23,16 +24,16 @@ async function loadPackages(query: Query, name: string, call: Call) {
     );
     return report.functions;
   };
-  const [all, own, { settings }] = await Promise.all([
+  const [all, own, settings] = await Promise.all([
     packages('granularity=package'),
     packages('own granularity=package'),
-    rpc<{ settings?: { name: string; value?: string }[] }>(`${SETTINGS}/Get`, {}, { tenant: call.tenant }),
+    readSettings(call),
   ]);
   const owned = new Set(own.map((row) => row.function));
   const rows = all.map((row) => ({ label: row.function, share: row.total.share, isOwn: owned.has(row.function) }));
   return {
     rows: rows.sort((a, b) => Number(b.isOwn) - Number(a.isOwn)),
-    stored: settings?.find((each) => each.name === name)?.value ?? '',
+    stored: settings.get(name) ?? '',
   };
 }
 
@@ -40,27 +41,30 @@ export function OwnCodeDialog({ close }: { close: () => void }) {
   const { state, refresh } = usePage();
   const { query, key } = useSelection();
   const [changed, setChanged] = useState<ReadonlyMap<string, boolean>>(new Map());
-  const [problem, setProblem] = useState('');
+  const [failure, setFailure] = useState<unknown>(null);
   const name = `own-code/${state.service}`;
   const call = { tenant: state.tenant };
-  const { data, error } = useQuery('the packages', key && `own code|${key}`, (signal) =>
+  const { data, error, code } = useQuery('the packages', key && `own code|${key}`, (signal) =>
     loadPackages(query, name, { ...call, signal }),
   );
-  const send = (method: string, body: object) =>
-    void rpc(`${SETTINGS}/${method}`, body, call).then(
+  const send = (change: (present: string) => string) =>
+    void changeSetting(name, change, call).then(
       () => {
         close();
         refresh();
       },
-      (failure) => setProblem(messageOf(failure)),
+      (reason: unknown) => {
+        setFailure(reason);
+        forget();
+      },
     );
   const save = () => {
     const terms = [...changed].map(([label, isOwn]) => ({
       word: isOwn ? 'as_own' : 'as_library',
       value: `package:${label}`,
     }));
-    const kept = parseTerms(data?.stored ?? '').filter(({ value }) => !terms.some((term) => term.value === value));
-    send('Set', { setting: { name, value: formatTerms([...kept, ...terms]) } });
+    const isKept = ({ value }: Term) => !terms.some((term) => term.value === value);
+    send((present) => formatTerms([...parseTerms(present).filter(isKept), ...terms]));
   };
   return (
     <Dialog title={`Own code of ${state.service}`} close={close}>
@@ -81,14 +85,15 @@ export function OwnCodeDialog({ close }: { close: () => void }) {
             </li>
           ))}
         </ul>
-        {(problem || error) && (
-          <p className="problem" role="alert">
-            {problem || error}
-          </p>
-        )}
+        <Failure error={failure ?? (error && new ApiError(code, error))} />
         <div className="form-actions">
           {data?.stored && (
-            <button type="button" className="button" title={data.stored} onClick={() => send('Delete', { name })}>
+            <button
+              type="button"
+              className="button"
+              title={data.stored}
+              onClick={() => send(replacing(data.stored, ''))}
+            >
               Remove corrections
             </button>
           )}

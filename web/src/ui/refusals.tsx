@@ -16,16 +16,12 @@ const OUTCOMES = { refused: 'Refused', dropped: 'Dropped', stored: 'Stored with 
 
 export const RefusalsContext = createContext({ recent: NONE, show: () => {} });
 
-/**
- * They are loaded again whenever `now` moves. A process without a distributor does not serve them, so an error is not
- * shown.
- */
-export function useRefusals(tenant: string, now: number, isWanted: boolean): Refusal[] {
-  const query = useQuery('', isWanted ? `refusals|${tenant}|${now}` : null, async (signal) => {
-    const { recent = NONE } = await get<RefusalList>('api/v1/discarded', {}, { tenant, signal });
-    return { tenant, recent };
-  });
-  return query.data?.tenant === tenant && !query.error ? query.data.recent : NONE;
+/** A process without a distributor does not serve them, so an error is not shown. */
+export function useRefusals(tenant: string, isWanted: boolean): Refusal[] {
+  const { data, error } = useQuery('', isWanted ? `refusals|${tenant}` : null, (signal) =>
+    get<RefusalList>('api/v1/discarded', {}, { tenant, signal }),
+  );
+  return (!error && data?.recent) || NONE;
 }
 
 const count = (refusals: Refusal[]): number => refusals.reduce((sum, { profiles }) => sum + profiles, 0);
@@ -75,7 +71,7 @@ export function RefusalsDialog({ close }: { close: () => void }) {
       <div className="refusals">
         <p className="muted">
           {recent.length
-            ? 'The latest refusals of the last hour, newest first.'
+            ? 'The refusals of the last hour, newest first.'
             : 'The server refused nothing in the last hour.'}
         </p>
         <ul>

@@ -50,6 +50,7 @@ export function useShortcuts(actions: Actions): void {
       '6': () => latest.current.show('files'),
       '7': () => latest.current.show('cardinality'),
       '8': () => latest.current.show('usage'),
+      '9': () => latest.current.show('receivers'),
       y: () => latest.current.share(),
       u: () => latest.current.upload(),
       d: () => latest.current.toggleTheme(),

@@ -169,7 +169,9 @@ function Custom({ value, now, apply }: { value: Range; now: number; apply: (rang
       <button type="submit" className="button primary">
         Apply
       </button>
-      <p className="hint">2026-11-23 08:30, yesterday 14:00, now‑90m</p>
+      <p className="hint examples">
+        <span>2026-11-23 08:30</span>, <span>yesterday 14:00</span>, <span>now-90m</span>
+      </p>
       <Segmented
         label="Time zone"
         value={zone === 'utc' ? 'utc' : 'local'}

@@ -1,18 +1,19 @@
 // The link from a request to its trace, and the tenant's setting that says where traces are.
 
 import { useContext, useState, type ReactNode } from 'react';
-import { rpc } from '../data/api';
 import { TRACE_URL_SETTING, traceLink, TraceUrlContext, type Request } from '../data/requests';
+import { changeSetting, replacing } from '../data/shared-settings';
 import { usePage } from '../data/state';
-import { messageOf } from '../data/use-query';
+import { forget } from '../data/use-query';
 import { Dialog } from './dialog';
+import { Failure } from './tenant-choice';
 
 const JAEGER = 'https://jaeger.example.com/trace/{traceId}?uiFind={spanId}';
 const TEMPO =
   'https://grafana.example.com/a/grafana-exploretraces-app/explore?traceId={traceId}&from={from}&to={until}';
 
 export function TraceLink({ request, children = 'Open trace' }: { request: Request; children?: ReactNode }) {
-  const link = traceLink(useContext(TraceUrlContext).template, request);
+  const link = traceLink(useContext(TraceUrlContext), request);
   return (
     link && (
       <a className="link" href={link} target="_blank" rel="noreferrer" onClick={(event) => event.stopPropagation()}>
@@ -36,14 +37,17 @@ export function TraceUrlButton() {
 
 function TraceUrlDialog({ close }: { close: () => void }) {
   const { tenant } = usePage().state;
-  const { template, reload } = useContext(TraceUrlContext);
+  const template = useContext(TraceUrlContext);
   const [text, setText] = useState(template);
-  const [problem, setProblem] = useState('');
+  const [seen, setSeen] = useState(template);
+  const [failure, setFailure] = useState<unknown>(null);
   const save = async (value: string) => {
-    await (value
-      ? rpc('settings.v1.SettingsService/Set', { setting: { name: TRACE_URL_SETTING, value } }, { tenant })
-      : rpc('settings.v1.SettingsService/Delete', { name: TRACE_URL_SETTING }, { tenant }));
-    reload();
+    const change = (present: string) => {
+      setSeen(present);
+      return replacing(seen, value)(present);
+    };
+    await changeSetting(TRACE_URL_SETTING, change, { tenant });
+    forget();
     close();
   };
   return (
@@ -52,7 +56,7 @@ function TraceUrlDialog({ close }: { close: () => void }) {
         className="form upload"
         onSubmit={(event) => {
           event.preventDefault();
-          save(text.trim()).catch((error: unknown) => setProblem(`Not saved: ${messageOf(error)}`));
+          save(text.trim()).catch(setFailure);
         }}
       >
         <label className="form-column">
@@ -71,11 +75,7 @@ function TraceUrlDialog({ close }: { close: () => void }) {
         <p className="hint">
           Tempo in Grafana: <code>{TEMPO}</code>
         </p>
-        {problem && (
-          <p className="problem" role="alert">
-            {problem}
-          </p>
-        )}
+        <Failure error={failure} />
         <div className="form-actions">
           <button type="submit" className="button primary">
             Save

@@ -5,17 +5,16 @@ import { useSetting } from '../data/settings';
 import { usePage } from '../data/state';
 import type { Pane, State } from '../data/url';
 import { heaviestNode, sortRows } from '../flame/functions';
-import { isEmpty, nodeKey } from '../flame/tree';
-import { ExportMenu } from '../ui/export-menu';
+import { fractionsOfSides, isEmpty, nodeKey } from '../flame/tree';
 import type { FlameHandle } from '../ui/flame-graph';
 import { loadedOnUse } from '../ui/loaded-on-use';
 import { StackTools } from '../ui/stack-filter';
 import { Crumbs } from './analysis/crumbs';
-import { exportItems } from './analysis/exports';
+import { Exports } from './analysis/exports';
 import { GraphPane } from './analysis/graph-pane';
 import { Options } from './analysis/options';
 import { PaneChoice } from './analysis/pane-choice';
-import { availablePanes, layoutClassOf, showsAllStacks, showsOneFunction } from './analysis/panes';
+import { availablePanes, layoutClassOf, pathOfPane, showsOneFunction } from './analysis/panes';
 import { SearchBox } from './analysis/search-box';
 import { lookOf, useShownTree, type AnalysisProps, type ShownTree } from './analysis/shown-tree';
 import { TablePane, useListing, type Listing } from './analysis/table-pane';
@@ -31,8 +30,7 @@ type Handles = Record<'single' | 'callers' | 'callees', RefObject<FlameHandle | 
 
 export function Analysis(analysis: AnalysisProps) {
   const { stale, second = false, isCompact = false } = analysis;
-  const page = usePage();
-  const { state, update, notify } = page;
+  const { state, update, notify } = usePage();
   const shown = useShownTree(analysis);
   const panes = availablePanes(analysis, shown);
   const pane = panes.some(({ value }) => value === state.pane) ? state.pane : 'both';
@@ -42,7 +40,8 @@ export function Analysis(analysis: AnalysisProps) {
   if (isEmpty(shown.original)) return null;
 
   const hasTable = !['flame', 'tree', 'calls', 'changes'].includes(pane);
-  const canvases = () => Object.values(handles).flatMap((handle) => handle.current?.canvas() ?? []);
+  const path = pathOfPane(pane, shown);
+  const graphs = () => Object.values(handles).flatMap((handle) => handle.current ?? []);
   const focusOn = (func: string): Partial<State> => {
     const node = heaviestNode(shown.tree, func);
     if (node < 0) notify('The frame is too small for this graph: increase the number of nodes (Display)');
@@ -58,7 +57,7 @@ export function Analysis(analysis: AnalysisProps) {
         {pane !== 'trend' && !isCompact && (
           <>
             <Options shown={shown} />
-            <ExportMenu items={exportItems(analysis, shown, page, canvases)} fail={notify} />
+            <Exports analysis={analysis} shown={shown} listing={listing} pane={pane} path={path} graphs={graphs} />
           </>
         )}
       </div>
@@ -66,7 +65,7 @@ export function Analysis(analysis: AnalysisProps) {
         analysis.trend?.((func) => update({ ...focusOn(func), pane: 'both', search: '' }))
       ) : (
         <>
-          <Crumbs analysis={analysis} shown={shown} node={showsAllStacks(pane) ? 0 : shown.zoom} />
+          <Crumbs analysis={analysis} shown={shown} node={path.length > 0 ? shown.zoom : 0} />
           <div
             className={`panes ${layoutClassOf(pane)}`}
             style={split ? ({ '--split': `${split}%` } as CSSProperties) : undefined}
@@ -106,10 +105,13 @@ function MainPane({ analysis, shown, listing: { rows, ownRows }, pane, handles }
       // A new search unfolds the tree anew.
       return <CallTree key={query} shown={shown} places={analysis.places} ownRows={analysis.graph?.ownTable?.rows} />;
     case 'lines': {
-      if (!linesSource) return analysis.lines?.(func);
+      const path = pathOfPane(pane, shown);
+      if (!linesSource) return analysis.lines?.(func, path);
       const isOwnCode = ownRows?.some(({ label }) => label === func);
       const queries = linesSource.queries.map((each) => (isOwnCode ? { ...each, stacks: 'own' } : each));
-      return <Lines func={func} unit={unit} source={{ ...linesSource, queries }} />;
+      const narrowed = { ...linesSource.narrowed, callSite: path };
+      const fractions = fractionsOfSides(shown.tree, path.length > 0 ? shown.zoom : 0);
+      return <Lines func={func} unit={unit} source={{ ...linesSource, queries, narrowed }} fractions={fractions} />;
     }
     case 'inverted':
       return (

@@ -51,7 +51,7 @@ interface Props {
 
 export function BothSidesChart({ left, right, sidesKey, perProcess, theme }: Props) {
   const { tenant } = usePage().state;
-  const { data } = useQuery('the time series', `both sides|${sidesKey}|${perProcess}`, async (signal) => {
+  const { data, stale } = useQuery('the time series', `both sides|${sidesKey}|${perProcess}`, async (signal) => {
     const placement = placeSides(left, right);
     const read = (side: SideQuery) =>
       readings(side, { include: [seriesPart(perProcess)], step: placement.seconds }, { tenant, signal });
@@ -71,7 +71,7 @@ export function BothSidesChart({ left, right, sidesKey, perProcess, theme }: Pro
   }, [data, theme]);
   const report = data?.reports[1];
   return (
-    <section className="card both-sides" aria-label="Both sides over time">
+    <section className={stale && data ? 'card both-sides stale' : 'card both-sides'} aria-label="Both sides over time">
       <TimeChart
         lines={lines}
         unit={report?.total.value_unit ?? ''}

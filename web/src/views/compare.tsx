@@ -25,7 +25,7 @@ import { usePage, type Update } from '../data/state';
 import { resolve, type Instants } from '../data/time';
 import { parseType, typeLabel } from '../data/types';
 import { formatValue } from '../data/units';
-import { isBlank, type Side, type State } from '../data/url';
+import { DEFAULTS, isBlank, type Side, type State } from '../data/url';
 import { useQuery, type QueryState } from '../data/use-query';
 import type { Theme } from '../flame/color';
 import { isEmpty, type FlameTree } from '../flame/tree';
@@ -43,7 +43,6 @@ import { Analysis } from './analysis';
 import { Changes, useComparison } from './changes';
 import { BothSidesChart } from './compare-chart';
 import { SidePanels, useSide } from './compare-side';
-import { describeSelection, savePprof } from './explore';
 
 interface Props {
   theme: Theme;
@@ -59,18 +58,18 @@ export function Compare(props: Props) {
   const { state, update } = usePage();
   const { query, key } = useSelection();
   const isOpen = state.sides === 'release' && isBlank(state.left) && isBlank(state.right);
-  const first = useQuery('the releases', isOpen && key ? `first sides|${key}` : null, (signal) =>
-    firstSides(query, state.service !== ALL, { tenant: state.tenant, signal }).catch(() => null),
+  // The halves that the page has chosen depend on the selection, so they are chosen again when that changes.
+  const isProfiled = state.sides === 'profiled';
+  const first = useQuery('the releases', (isOpen || isProfiled) && key ? `first sides|${key}` : null, (signal) =>
+    firstSides(query, state.service !== ALL, { tenant: state.tenant, signal }),
   );
-  const found = isOpen && !first.stale ? first.data : undefined;
+  const found = first.error || first.cancelled ? null : first.stale ? undefined : first.data;
   useEffect(() => {
-    if (found) update(found, 'replace');
-  }, [found, update]);
-  return isOpen && first.data !== null && !first.cancelled ? (
-    <p className="headline-waiting">Comparing…</p>
-  ) : (
-    <Sides {...props} />
-  );
+    if (found && (isOpen || isProfiled)) update(found, 'replace');
+    if (found === null && isProfiled)
+      update({ left: DEFAULTS.left, right: DEFAULTS.right, sides: 'release' }, 'replace');
+  }, [found, isOpen, isProfiled, update]);
+  return isOpen && found !== null ? <p className="headline-waiting">Comparing…</p> : <Sides {...props} />;
 }
 
 function Sides({ theme, services }: Props) {
@@ -137,11 +136,7 @@ function Sides({ theme, services }: Props) {
                 name={fileName(title)}
                 stale={both.stale || isPending(ofSelf)}
                 isCompact={!isUnfolded}
-                remarks={[
-                  `Baseline: ${describeSelection(left)}`,
-                  `Comparison: ${describeSelection(right)}`,
-                  ...(found ? [found.summary] : []),
-                ]}
+                remarks={[`${describeScale(scaled, ofSelf)}.`, ...(found ? [found.summary] : [])]}
                 changes={(open) => <Changes left={left} right={right} result={result} open={open} />}
               />
             </DiffOrNotice>
@@ -373,7 +368,11 @@ function Headline({ result, tree, tellsProblems }: HeadlineProps) {
   }
   if (!data) return <p className="headline-waiting">Comparing…</p>;
   const linked = (text: string) => (
-    <LinkedNames text={text} names={namesIn(data, text, tree)} open={(func) => update({ func, pane: 'lines' })} />
+    <LinkedNames
+      text={text}
+      names={namesIn(data, text, tree)}
+      open={(func) => update({ func, pane: 'lines', focus: '' })}
+    />
   );
   return (
     <div className={stale ? 'headline stale' : 'headline'}>
@@ -394,8 +393,8 @@ function Headline({ result, tree, tellsProblems }: HeadlineProps) {
   );
 }
 
-/** What the values and colours of the diff mean. */
-function ScaleLegend({ scaled: { scale, tree }, result }: { scaled: ScaledDiff; result: QueryState<Comparison> }) {
+/** Says what the values of the diff mean. */
+function describeScale({ scale }: ScaledDiff, result: QueryState<Comparison>): string {
   const found = result.stale ? undefined : result.data;
   const each = found ? perWhat(found) : '';
   const factor = 1 / (1 + (found?.work_change ?? 0)) - 1;
@@ -407,17 +406,21 @@ function ScaleLegend({ scaled: { scale, tree }, result }: { scaled: ScaledDiff; 
   const measured = lacksWork
     ? 'as measured, because the change of work is not known well enough'
     : 'as measured, including more or less work';
-  const meaning = {
+  return {
     work: `Cost${each} for the same work${adjusted}${mix}`,
     value: `Cost${each} ${measured}`,
     share: 'Share of each side’s total',
   }[scale];
+}
+
+/** What the values and colours of the diff mean. */
+function ScaleLegend({ scaled, result }: { scaled: ScaledDiff; result: QueryState<Comparison> }) {
   return (
     <p className="legend-diff scale-legend">
-      <span>{isPending(result) ? 'Testing for changes…' : meaning}</span>
+      <span>{isPending(result) ? 'Testing for changes…' : describeScale(scaled, result)}</span>
       <span>
         <i className="swatch less" /> less <i className="swatch same" />{' '}
-        {tree.sides?.confirmed ? 'within the noise' : 'same'} <i className="swatch more" /> more
+        {scaled.tree.sides?.confirmed ? 'within the noise' : 'same'} <i className="swatch more" /> more
       </span>
     </p>
   );
@@ -507,7 +510,6 @@ function Twin({ query, isReady, title, theme }: { query: SideQuery; isReady: boo
               name={file}
               stale={graph.stale}
               second={title === 'Comparison'}
-              pprof={(type, withLabels) => savePprof(file, { ...query, type }, {}, state.tenant, withLabels)}
             />
           ))}
       </GraphState>

@@ -1,16 +1,16 @@
 // One service or all of them, and one kind of measurement: its series, its flame graph and table.
 
 import { useEffect } from 'react';
-import type { Query, Stacks } from '../data/api';
-import { averagePprof, graphOf, graphWithOwnCode } from '../data/graph';
+import type { Stacks } from '../data/api';
+import { graphOf, graphWithOwnCode } from '../data/graph';
 import { chartOf } from '../data/lines';
 import { withoutIds } from '../data/overview';
-import { useSelection } from '../data/selection';
+import { describeNarrowed, useSelection } from '../data/selection';
 import { ALL, serviceLabel } from '../data/selector';
-import { copy, fileName, save, zip } from '../data/share';
+import { copy, fileName } from '../data/share';
 import { usePlaces } from '../data/sources';
 import { usePage, type Update } from '../data/state';
-import { dateTime, describeRange, resolve, zoneName } from '../data/time';
+import { dateTime, describeRange, resolve } from '../data/time';
 import type { State } from '../data/url';
 import { useQuery } from '../data/use-query';
 import type { Theme } from '../flame/color';
@@ -74,8 +74,8 @@ export function Explore({ theme }: { theme: Theme }) {
     isDrawn && state.rows === 'own' && graph.data?.ownTable !== undefined,
   );
   const service = serviceLabel(state.service);
-  const title = `${service} · ${label} · ${describeRange(state, now)}`;
-  const name = fileName(service, label);
+  const title = `${service} · ${label} · ${describeNarrowed(narrowed) || describeRange(state, now)}`;
+  const name = fileName(service, label, describeNarrowed(narrowed));
   // A single profile always covers little of the range, so that note is left out.
   const notes = [
     ...(series.data?.notes ?? []),
@@ -99,8 +99,6 @@ export function Explore({ theme }: { theme: Theme }) {
               stale={graph.stale}
               places={places}
               ownPlaces={ownPlaces}
-              remarks={[describeSelection(query)]}
-              pprof={(type, withLabels) => savePprof(name, { ...query, type }, narrowed, state.tenant, withLabels)}
               onCallSite={(path) => update({ group: `stack:${JSON.stringify(path)}` })}
               trend={isNarrowed ? undefined : (open) => <Trend theme={theme} open={open} />}
             />
@@ -140,10 +138,6 @@ function EmptyGraph({ hasProfiles, isNarrowed }: { hasProfiles: boolean; isNarro
   );
 }
 
-/** The selector and the times of a query, for people who do not have its link. */
-export const describeSelection = ({ selector: labels, start, end }: Query): string =>
-  `${labels}, ${dateTime(start)} to ${dateTime(end)} ${zoneName(end)}`;
-
 /** Offers a longer range, unless it is the one that is shown. */
 export function lastDay(state: State, update: Update): { text: string; run: () => void } | undefined {
   const day = { from: 'now-24h', until: 'now' };
@@ -155,21 +149,9 @@ export function lastDay(state: State, update: Update): { text: string; run: () =
 const list = (text: string) => text.split(',').filter(Boolean);
 
 /** The profiles, spans and traces of the address. */
-export function narrowedBy(state: State): Required<Omit<Stacks, 'maxNodes'>> {
+export function narrowedBy(state: State): Required<Omit<Stacks, 'maxNodes' | 'callSite'>> {
   // The server takes spans or traces, not both.
   return { profileIds: list(state.profile), spans: list(state.span), traces: state.span ? [] : list(state.trace) };
-}
-
-/** Saves the shown profiles as a pprof file. */
-export async function savePprof(
-  name: string,
-  query: Query,
-  narrowed: Omit<Stacks, 'maxNodes'>,
-  tenant: string,
-  withLabels: boolean,
-): Promise<void> {
-  const bytes = await averagePprof(query, narrowed, { tenant }, withLabels);
-  save(`${name}.pb.gz`, await zip(bytes), 'application/gzip');
 }
 
 /** Describes a single profile for a link, such as `1766361600000 pod=a, version=2`. */

@@ -6,12 +6,13 @@ import { file, fileAsSent, fileDiff, files, type AdHocFile, type Call } from '..
 import { fileName } from '../data/share';
 import { granularityOf, withGranularity } from '../data/stacks';
 import { usePage } from '../data/state';
-import { dateTime } from '../data/time';
+import { dateTime, zoneName } from '../data/time';
 import { timelines } from '../data/timeline';
 import { formatChange, formatCount, formatValue, readingColumn } from '../data/units';
 import { NODES, type State } from '../data/url';
-import { useQuery, type QueryState, type Run } from '../data/use-query';
+import { useQuery, type QueryState } from '../data/use-query';
 import type { Theme } from '../flame/color';
+import { stacksBeginningWith } from '../flame/build';
 import { functions } from '../flame/functions';
 import { isCut, isEmpty, scaledSides, type FlameTree, type Sides } from '../flame/tree';
 import { GraphState } from '../ui/graph-state';
@@ -22,6 +23,7 @@ import { Picker } from '../ui/picker';
 import { StackTerms } from '../ui/stack-filter';
 import { Analysis } from './analysis';
 import { DiffLegend } from './analysis/options';
+import { DeleteFile } from './files/delete';
 import { LineTables } from './lines';
 
 const NONE: string[] = [];
@@ -33,7 +35,8 @@ const costDiff: typeof fileDiff = async (...parameters) => {
   return { ...diff, tree: scaledSides(diff.tree, 1, 1, false) };
 };
 
-type FileGraph = Awaited<ReturnType<typeof fileDiff>>;
+/** A flame graph, with the ids of the one or two files that it shows. */
+type FileGraph = Awaited<ReturnType<typeof fileDiff>> & { ids: string[] };
 
 interface Props {
   theme: Theme;
@@ -46,14 +49,20 @@ interface Props {
 function useFileGraph() {
   const { state, update } = usePage();
   const { tenant, file: id, against, kind, stacks, nodes } = state;
-  const load = (maxNodes: number, call: Call): Promise<FileGraph> =>
-    against ? costDiff(id, against, kind, stacks, maxNodes, call) : file({ id, type: kind, stacks }, maxNodes, call);
+  const ids = [id, against].filter(Boolean);
+  const load = async (maxNodes: number, call: Call): Promise<FileGraph> => ({
+    ...(await (against
+      ? costDiff(id, against, kind, stacks, maxNodes, call)
+      : file({ id, type: kind, stacks }, maxNodes, call))),
+    ids,
+  });
   const key = `${tenant}|${id}|${against}|${kind}|${stacks}`;
-  // A single file and a diff have a query each, so that one is never shown as the previous result of the other.
-  const run: Run<FileGraph> = (signal, progress) => load(nodes, { tenant, signal, progress });
-  const single = useQuery('the file', id && !against ? `file|${key}|${nodes}` : null, run);
-  const diff = useQuery('the comparison', id && against ? `files|${key}|${nodes}` : null, run);
-  const shown = against ? diff : single;
+  const label = against ? 'the comparison' : 'the file';
+  const answer = useQuery(label, id ? `file|${key}|${nodes}` : null, (signal, progress) =>
+    load(nodes, { tenant, signal, progress }),
+  );
+  // While other files load, the figures of the previous ones must not be below their names.
+  const shown = answer.data?.ids.join() === ids.join() ? answer : { ...answer, data: undefined };
 
   // The table must not depend on the number of nodes that the graph shows.
   const needsLarger = shown.data !== undefined && !shown.stale && nodes < NODES_MAX && isCut(shown.data.tree, nodes);
@@ -76,9 +85,9 @@ function useFileGraph() {
  */
 function useThreads(isFileLoaded: boolean) {
   const { tenant, file: id, against, stacks, thread } = usePage().state;
-  const order = useQuery('', isFileLoaded && !against ? `order|${tenant}|${id}` : null, async (signal) =>
-    timelines(await fileAsSent(id, { tenant, signal })),
-  );
+  const key = isFileLoaded && !against ? `order|${tenant}|${id}` : null;
+  const read = async (signal: AbortSignal) => timelines(await fileAsSent(id, { tenant, signal }));
+  const order = useQuery('', key, read, { outlastsRefresh: true });
   // The browser puts a file in order of time, so the server's filter cannot apply to that.
   const all = (!stacks && !order.stale && order.data) || [];
   // A link to a thread must not show the merged file first.
@@ -228,9 +237,8 @@ interface OpenFileProps {
 }
 
 function OpenFile({ graph, larger, threads, known, stale, theme }: OpenFileProps) {
-  const { state, update } = usePage();
-  const { tree, unit, type } = graph;
-  const ids = [state.file, state.against].filter(Boolean);
+  const { state, update, now } = usePage();
+  const { tree, unit, type, ids } = graph;
   const title = ids.map((id) => nameIn(known, id)).join(' → ');
   if (isEmpty(tree))
     return (
@@ -240,6 +248,7 @@ function OpenFile({ graph, larger, threads, known, stale, theme }: OpenFileProps
     );
   const thread = threads.chosen;
   const hasLines = granularityOf(state.stacks) === 'function';
+  const remarks = ids.map((id) => `${nameIn(known, id)}, uploaded ${uploadTimeIn(known, id)} ${zoneName(now)}`);
   return (
     <>
       <div className="file-head">
@@ -247,9 +256,10 @@ function OpenFile({ graph, larger, threads, known, stale, theme }: OpenFileProps
           <Icon name="back" /> <span>All files</span>
         </button>
         <h1 title={title}>{title}</h1>
-        {tree.sides && <TotalChange sides={tree.sides} unit={unit} />}
+        {tree.sides && !stale && <TotalChange sides={tree.sides} unit={unit} />}
         <span className="spacer" />
         {tree.sides ? <DiffLegend /> : <span className="muted">{uploadTimeIn(known, state.file)}</span>}
+        {!tree.sides && <DeleteFile id={state.file} name={title} />}
       </div>
       {!state.against && <Notes notes={graph.notes?.map((text) => ({ kind: 'file', text }))} />}
       {thread && (
@@ -260,6 +270,7 @@ function OpenFile({ graph, larger, threads, known, stale, theme }: OpenFileProps
           theme={theme}
           title={`${title} · ${thread.name}`}
           name={fileName(title, thread.name)}
+          remarks={remarks}
           stale={false}
           isOrdered
         />
@@ -273,8 +284,9 @@ function OpenFile({ graph, larger, threads, known, stale, theme }: OpenFileProps
           theme={theme}
           title={title}
           name={fileName(title, type)}
+          remarks={[`Type: ${type}`, ...remarks]}
           stale={stale}
-          lines={hasLines ? (func) => <FileLines func={func} kind={type} /> : undefined}
+          lines={hasLines ? (func, path) => <FileLines func={func} path={path} kind={type} /> : undefined}
         />
       )}
     </>
@@ -294,20 +306,19 @@ function TotalChange({ sides: { leftTicks: before, rightTicks: after }, unit }: 
  * The lines of a function in one file or both, from their stacks by line. A frame of these is called `function
  * file:line`.
  */
-function FileLines({ func, kind }: { func: string; kind: string }) {
+function FileLines({ func, path: callPath, kind }: { func: string; path: string[]; kind: string }) {
   const { tenant, file: first, against, stacks } = usePage().state;
+  const byLine = (id: string) => ({ id, type: kind, stacks: withGranularity(stacks, 'line') });
   const answer = useQuery('the lines', `file lines|${tenant}|${first}|${against}|${kind}|${stacks}`, (signal) =>
-    Promise.all(
-      [first, against].filter(Boolean).map(async (id) => {
-        const { tree, unit } = await file({ id, type: kind, stacks: withGranularity(stacks, 'line') }, NODES_MAX, {
-          tenant,
-          signal,
-        });
-        return { rows: functions(tree), whole: tree.total[0], unit };
-      }),
-    ),
+    Promise.all([first, against].filter(Boolean).map((id) => file(byLine(id), NODES_MAX, { tenant, signal }))),
   );
-  const data = answer.data?.map(({ rows, whole, unit }) => {
+  const tables = useMemo(() => {
+    const isNamed = (frame: string, name: string) => frame === name || frame.startsWith(`${name} `);
+    return answer.data?.map(({ tree, unit }) => {
+      return { rows: functions(stacksBeginningWith(tree, callPath, isNamed)), whole: tree.total[0], unit };
+    });
+  }, [answer.data, callPath]);
+  const data = tables?.map(({ rows, whole, unit }) => {
     const format = readingColumn([whole], unit);
     const amount = (value: number) => ({ sum: value, value, share: value / whole, text: format(value) });
     const lines = rows.flatMap(({ label, self, total }) => {
@@ -350,6 +361,9 @@ function List({
             <tr>
               <th scope="col">Name</th>
               <th scope="col">Uploaded</th>
+              <th scope="col">
+                <span className="sr-only">Actions</span>
+              </th>
             </tr>
           </thead>
           <tbody>
@@ -361,6 +375,9 @@ function List({
                   </button>
                 </td>
                 <td>{dateTime(each.uploaded)}</td>
+                <td className="number" onClick={(event) => event.stopPropagation()}>
+                  <DeleteFile id={each.id} name={each.name} />
+                </td>
               </tr>
             ))}
           </tbody>

@@ -1,7 +1,7 @@
 // The one list of what is wrong, at the top of the start page. If it is empty, one line says what was checked.
 
 import { useState, type ReactNode } from 'react';
-import { dismissalText, reasonText, useDismissals, useKeptRows, type OnChange } from '../data/dismissals';
+import { useKeptRows } from '../data/dismissals';
 import { filterNames } from '../data/filter';
 import { harmOf, releasesOf, type Finding, type FindingList } from '../data/findings';
 import type { StartFindings } from '../data/start-findings';
@@ -9,8 +9,8 @@ import { usePage } from '../data/state';
 import { momentText, type Instants } from '../data/time';
 import { formatCount } from '../data/units';
 import { useQuery } from '../data/use-query';
-import type { Dismissal } from '../data/wire';
 import { CauseRow, type Cause } from '../ui/cause-row';
+import { dismissalKey, DismissedService } from '../ui/dismiss-button';
 import { FindingRow } from '../ui/finding-row';
 import { loadedOnUse } from '../ui/loaded-on-use';
 import { Notes } from '../ui/notes';
@@ -89,7 +89,7 @@ function FindingRows({ findings, range }: Props) {
       )}
       <ReleasesProblem releases={releases} />
       {dismissals.slice(0, FIRST).map((dismissal) => (
-        <DismissedService key={`${dismissal.tenant} ${dismissal.service}`} dismissal={dismissal} onChange={keep} />
+        <DismissedService key={dismissalKey(dismissal)} dismissal={dismissal} onChange={keep} />
       ))}
       {dismissals.length > FIRST && (
         <Notice title={`${formatCount(dismissals.length - FIRST)} more dismissed`} line>
@@ -98,22 +98,6 @@ function FindingRows({ findings, range }: Props) {
       )}
       <Notes notes={[...(list?.notes ?? []), ...(markList?.notes ?? [])]} />
     </Card>
-  );
-}
-
-/** A dismissed service hides findings that do not exist yet, so the page always names it. */
-function DismissedService({ dismissal, onChange }: { dismissal: Dismissal & { service: string }; onChange: OnChange }) {
-  const { now } = usePage();
-  const { tenant, service, by, reason } = dismissal;
-  const change = useDismissals(tenant, onChange);
-  return (
-    <Notice
-      title={tenant ? `${service} in ${tenant}` : service}
-      line
-      action={{ text: 'Restore the service', run: () => void change('restore', { service }) }}
-    >
-      {dismissalText(dismissal, now) + reasonText(by, reason)}
-    </Notice>
   );
 }
 

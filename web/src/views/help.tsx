@@ -13,7 +13,7 @@ export const KEYS: { group: string; keys: [string, string][] }[] = [
       ['l', 'Filter by labels'],
       ['v', 'Values of labels'],
       ['r', 'Choose a time range'],
-      ['0 … 8', 'Views'],
+      ['0 … 9', 'Views'],
       ['o', 'Overview of the service'],
       ['g', 'Go to the flame graph'],
       ['y', 'Copy the link'],

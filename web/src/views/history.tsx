@@ -1,4 +1,4 @@
-// The history of the chosen range as a timeline: a bar for each finding, and a tick for each release.
+// The history of the chosen range as a timeline: a bar for each finding, and a tick for each release and rollback.
 
 import { Fragment, useMemo, useState, type CSSProperties } from 'react';
 import { findingState, releaseState, VERDICTS, type Finding, type JudgedRelease } from '../data/findings';
@@ -14,6 +14,7 @@ import { KINDS, qualifierOf, timeText } from '../ui/finding-row';
 import { PageLink } from '../ui/page-link';
 import { StateLink } from '../ui/state-link';
 import { listAxisTimes, listLanes, periodsWithin, type Lane } from './history/lanes';
+import { useRollbacks } from './history/rollbacks';
 
 /** How many services are shown at first, and how many a click adds. */
 const LANES = 30;
@@ -61,7 +62,7 @@ export function History({ findings, releases, range }: Props) {
       </div>
       {lanes.slice(0, count).map((lane) => (
         <Fragment key={`${lane.tenant} ${lane.service}`}>
-          <ServiceRow lane={lane} range={range} />
+          <ServiceRow lane={lane} releases={releases} range={range} />
           {lane.findings.map((finding, i) => (
             <BarRow key={finding.id || i} finding={finding} releases={lane.releases} range={range} />
           ))}
@@ -79,19 +80,27 @@ export function History({ findings, releases, range }: Props) {
 /** A version is written beside its tick if the next one is at least this far away, in percent of the range. */
 const ROOM_FOR_NAME = 14;
 
-function ServiceRow({ lane: { service, tenant, releases }, range }: { lane: Lane; range: Instants }) {
+function ServiceRow({ lane, releases, range }: { lane: Lane; releases: JudgedRelease[]; range: Instants }) {
   const { state, now } = usePage();
-  const places = releases.map((release) => percentOf(release.since_ms, range));
-  const drawTick = (release: JudgedRelease, i: number) => {
-    const { version, verdict, since_ms: since } = release;
-    const text = `Release ${version} of ${service} at ${momentText(since, now)}: ${VERDICTS[verdict] ?? verdict}`;
-    const to = releaseState(state, release);
+  const { service, tenant } = lane;
+  const ofReleases = lane.releases.map((release) => {
+    const { version, verdict, since_ms: at } = release;
+    const text = `Release ${version} of ${service} at ${momentText(at, now)}: ${VERDICTS[verdict] ?? verdict}`;
+    return { at, version, text, tone: verdict, to: releaseState(state, release) };
+  });
+  const ofRollbacks = useRollbacks(lane, releases, range).map(({ release, at }) => {
+    const text = `Rollback of ${service} from ${release.version} to ${release.previous_version} at ${momentText(at, now)}`;
+    return { at, version: `↩ ${release.previous_version}`, text, tone: 'rollback', to: null };
+  });
+  const ticks = [...ofReleases, ...ofRollbacks].sort((a, b) => a.at - b.at);
+  const places = ticks.map(({ at }) => percentOf(at, range));
+  const drawTick = ({ at, version, text, tone, to }: (typeof ticks)[number], i: number) => {
     const hasRoomAfter = (places[i + 1] ?? 100) - places[i] >= ROOM_FOR_NAME;
     // The tick before it has its name on this side too, so both must fit.
     const hasRoomBefore = places[i] - (places[i - 1] ?? -ROOM_FOR_NAME) >= 2 * ROOM_FOR_NAME;
     const name = (hasRoomAfter || hasRoomBefore) && <small className={hasRoomAfter ? '' : 'before'}>{version}</small>;
     return (
-      <span key={version} className={`history-release ${verdict}`} style={leftOf(since, range)}>
+      <span key={text} className={`history-release ${tone}`} style={leftOf(at, range)}>
         {to ? (
           <StateLink to={to} className="" label={text}>
             {name}
@@ -109,7 +118,7 @@ function ServiceRow({ lane: { service, tenant, releases }, range }: { lane: Lane
       <h3 className="history-label">
         {service} <small>{tenant}</small>
       </h3>
-      <span className="history-track">{releases.map(drawTick)}</span>
+      <span className="history-track">{ticks.map(drawTick)}</span>
     </div>
   );
 }

@@ -1,6 +1,7 @@
 // The cost of each line of one function, beside its source if the user has opened the file.
 
 import { Fragment, useState } from 'react';
+import { onNewCaller } from '../data/auth';
 import { readings, type Amount, type LineRow, type Report } from '../data/readings';
 import { useSetting } from '../data/settings';
 import { sourceLink } from '../data/sources';
@@ -17,10 +18,19 @@ const CONTEXT = 5;
 const SIDES = ['Baseline', 'Comparison'];
 /** The files that were opened, by owner and path. They never leave the browser. */
 const opened = new Map<string, string[]>();
+onNewCaller(() => opened.clear());
 
 type LinesOfSide = Pick<Report, 'lines' | 'notes'>;
 
-export function Lines({ func, source, unit }: { func: string; source: Source; unit: string }) {
+interface Props {
+  func: string;
+  source: Source;
+  unit: string;
+  /** In a diff, the fraction of each side that is in the stacks to which `source` is narrowed. */
+  fractions?: number[];
+}
+
+export function Lines({ func, source, unit, fractions = [1, 1] }: Props) {
   const { tenant, service } = usePage().state;
   const { queries, narrowed, sides } = source;
   const key = `lines|${tenant}|${JSON.stringify([queries, narrowed])}|${func}`;
@@ -32,10 +42,11 @@ export function Lines({ func, source, unit }: { func: string; source: Source; un
     ),
   );
   // The lines of a diff have the scale of the table beside them, which can be per pod, for the same work, or in shares.
-  const totals = answer.data?.flatMap(({ lines = [] }, side) => lines.map(({ total }) => valueOf(total, side, source)));
+  const costOf = (amount: Amount, side: number) => valueOf(amount, side, source) * fractions[side];
+  const totals = answer.data?.flatMap(({ lines = [] }, side) => lines.map(({ total }) => costOf(total, side)));
   const format = readingColumn(totals ?? [], unit);
   const textOf: AmountText = (amount, side) =>
-    sides?.byShare ? formatShare(amount.share, 1) : format(valueOf(amount, side, source));
+    sides?.byShare ? formatShare(amount.share * fractions[side], 1) : format(costOf(amount, side));
   const selfHeading = nameSelfCost(queries[0].stacks ?? '');
   return <LineTables func={func} owner={service} answer={answer} textOf={textOf} selfHeading={selfHeading} />;
 }

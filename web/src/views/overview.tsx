@@ -11,13 +11,14 @@ import {
 import { nameBusyUnit } from '../data/amount';
 import type { SmallSeries } from '../data/finding-chart';
 import { useKeptRows } from '../data/dismissals';
-import { findById } from '../data/findings';
+import { findById, serviceDismissalsOf } from '../data/findings';
 import { NO_KINDS } from '../data/kinds';
 import { selector } from '../data/selector';
 import { usePage } from '../data/state';
 import { readingColumn, splitBusyUnit } from '../data/units';
 import { useQuery } from '../data/use-query';
 import { classNames } from '../ui/class-names';
+import { dismissalKey, DismissedService, DismissServiceButton } from '../ui/dismiss-button';
 import { FindingRow } from '../ui/finding-row';
 import { GraphState } from '../ui/graph-state';
 import { DestinationLink, LeadRow, MissingKinds, OwnFunctions, useRange } from '../ui/leads';
@@ -74,6 +75,11 @@ export function Overview() {
 function StandingOut({ overview, kinds }: { overview: Answer; kinds: KindOverview[] }) {
   const { service, releases, notable_versions: notable = [] } = overview;
   const [findings, keep] = useKeptRows(overview.findings, overview);
+  const { tenant } = usePage().state;
+  const silenced = useQuery('', `dismissals|${tenant}|${service}`, (signal) =>
+    serviceDismissalsOf(service, { tenant, signal }),
+  );
+  const dismissals = silenced.data?.filter((dismissal) => dismissal.service === service);
   const leads = leadsWithoutFinding(overview);
   const [urgent, advice] = [
     findings.filter(({ kind }) => kind !== 'advice'),
@@ -103,8 +109,13 @@ function StandingOut({ overview, kinds }: { overview: Answer; kinds: KindOvervie
         {kinds.length > 0 && urgent.length + leads.length === 0 && (
           <span className="muted">{textWithoutLeads(overview)}</span>
         )}
+        <span className="spacer" />
+        {dismissals && <DismissServiceButton service={service} />}
       </div>
       {rows.length > 0 && <ul className="finding-list">{rows}</ul>}
+      {dismissals?.map((dismissal) => (
+        <DismissedService key={dismissalKey(dismissal)} dismissal={dismissal} onChange={keep} />
+      ))}
     </section>
   );
 }
@@ -115,7 +126,7 @@ const seriesOf = ({ timestamps, step_ms: step, series }: KindOverview): SmallSer
   values: series,
 });
 
-/** An open incident is both a lead and a finding, and gets only the row of the finding. */
+/** An incident is both a lead and a finding, and gets only the row of the finding. */
 export function leadsWithoutFinding({ leads, findings }: Pick<Answer, 'leads' | 'findings'>): Lead[] {
   return leads.filter(({ finding: id }) => !id || !findById(findings, id));
 }

@@ -4,7 +4,7 @@ import { useMemo, useState } from 'react';
 import type { Exemplar } from '../data/api';
 import { graphOf } from '../data/graph';
 import { idsIn, splitLabels } from '../data/requests';
-import { useSelection } from '../data/selection';
+import { describeNarrowed, useSelection } from '../data/selection';
 import { serviceLabel } from '../data/selector';
 import { fileName } from '../data/share';
 import { usePage } from '../data/state';
@@ -21,7 +21,7 @@ import { StackTerms } from '../ui/stack-filter';
 import { TraceLink, TraceUrlButton } from '../ui/trace-link';
 import { WhyEmpty } from '../ui/why-empty';
 import { Analysis } from './analysis';
-import { narrowedBy, savePprof, Selection } from './explore';
+import { narrowedBy, Selection } from './explore';
 import { countDots, HeatNotes, Labels, timeWithin, useHeat } from './heatmap';
 
 const SPANS = 200;
@@ -253,10 +253,9 @@ function Chosen({ theme, costliest }: { theme: Theme; costliest: string[] }) {
             <Analysis
               graph={graph.data}
               theme={theme}
-              title={`${service} · ${narrowed.spans.length ? 'spans' : 'trace'}`}
+              title={`${service} · ${label} · ${describeNarrowed(narrowed)}`}
               name={name}
               stale={graph.stale}
-              pprof={(type, withLabels) => savePprof(name, { ...query, type }, narrowed, state.tenant, withLabels)}
             />
           ))}
       </GraphState>

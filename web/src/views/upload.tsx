@@ -2,14 +2,15 @@
 // pushed.
 
 import { useEffect, useState } from 'react';
-import { uploadFile } from '../data/api';
+import { ApiError, namesSeveralTenants, TENANT_NEEDED, uploadFile } from '../data/api';
 import { usePage, type Page } from '../data/state';
 import { formatValue } from '../data/units';
 import { base64, FILE_BYTES_MAX, read, send, serviceOf, type Upload as ChosenFile } from '../data/upload';
-import { OF_SERVICE } from '../data/url';
+import { enterTenant, OF_SERVICE } from '../data/url';
 import { forget, messageOf } from '../data/use-query';
 import { Dialog } from '../ui/dialog';
 import { Segmented } from '../ui/segmented';
+import { Failure } from '../ui/tenant-choice';
 
 interface Props {
   dropped: File[];
@@ -28,6 +29,7 @@ interface Outcome<T> {
 /** The files to send, and how to stop or follow the sending. */
 interface Batch {
   files: ChosenFile[];
+  tenant: string;
   signal: AbortSignal;
   onProgress: (done: number) => void;
 }
@@ -45,7 +47,7 @@ async function sendEach<T>(
     try {
       outcome.accepted.push({ file, answer: await sendOne(file) });
     } catch (error) {
-      if (signal.aborted) throw error;
+      if (signal.aborted || (error instanceof ApiError && error.code === TENANT_NEEDED)) throw error;
       outcome.refusals.push(files.length > 1 ? `${file.name}: ${messageOf(error)}` : messageOf(error));
     }
     onProgress(index + 1);
@@ -55,17 +57,25 @@ async function sendEach<T>(
 }
 
 async function storeInService(batch: Batch, service: string, { state, update, refresh, notify }: Page): Promise<void> {
-  const call = { tenant: state.tenant, signal: batch.signal };
+  const call = { tenant: batch.tenant, signal: batch.signal };
   const { accepted, refusals } = await sendEach(batch, (file) => send(file, service, call));
   const stored = accepted.length === 1 ? `${accepted[0].file.name} is stored` : `${accepted.length} files are stored`;
   const skipped = accepted.flatMap(({ file, answer }) => answer.map((sentence) => `${file.name}: ${sentence}`));
   notify([stored, ...skipped, ...refusals].join('. '));
-  update({ ...OF_SERVICE, view: 'explore', service, search: '', from: 'now-15m', until: 'now' });
+  update({
+    ...OF_SERVICE,
+    ...enterTenant(state, batch.tenant),
+    view: 'explore',
+    service,
+    search: '',
+    from: 'now-15m',
+    until: 'now',
+  });
   refresh();
 }
 
 async function storeAsFiles(batch: Batch, { state, update, notify }: Page): Promise<void> {
-  const call = { tenant: state.tenant, signal: batch.signal };
+  const call = { tenant: batch.tenant, signal: batch.signal };
   const { accepted, refusals } = await sendEach(batch, ({ name, bytes }) =>
     uploadFile(name.slice(-120), base64(bytes), call),
   );
@@ -75,12 +85,22 @@ async function storeAsFiles(batch: Batch, { state, update, notify }: Page): Prom
   notify([stored, ...refusals].join('. '));
   // Two files are uploaded to be compared. Of more than two, the first is shown.
   const against = ids.length === 2 ? ids[1] : '';
-  update({ view: 'files', file: ids[0], against, kind: '', focus: '', func: '', search: '', pane: 'both' });
+  update({
+    ...enterTenant(state, batch.tenant),
+    view: 'files',
+    file: ids[0],
+    against,
+    kind: '',
+    focus: '',
+    func: '',
+    search: '',
+    pane: 'both',
+  });
 }
 
 function describeWay(way: Way, tenant: string, fileCount: number): string {
   if (way === 'store') return 'Stored like any pushed profile, with the current time.';
-  const owner = tenant ? `tenant ${tenant}` : 'your tenant';
+  const owner = tenant && !namesSeveralTenants(tenant) ? `tenant ${tenant}` : 'your tenant';
   const comparison = fileCount === 2 ? ' Two files are compared.' : '';
   return `Stored as a file of ${owner}: share its link to show it to others.${comparison}`;
 }
@@ -108,7 +128,7 @@ export function Upload({ dropped, close }: Props) {
   const [files, setFiles] = useState<ChosenFile[]>([]);
   const [way, setWay] = useState<Way>('look');
   const [service, setService] = useState('');
-  const [problem, setProblem] = useState('');
+  const [problem, setProblem] = useState<unknown>('');
   const [sending, setSending] = useState<{ abort: AbortController; done: number } | null>(null);
 
   const choose = async (list: File[]) => {
@@ -121,22 +141,23 @@ export function Upload({ dropped, close }: Props) {
     if (dropped.length) void choose(dropped);
   }, [dropped]);
 
-  const submit = async () => {
+  const submit = async (tenant: string) => {
+    if (namesSeveralTenants(tenant)) return setProblem(new ApiError(TENANT_NEEDED, ''));
     const abort = new AbortController();
     const onProgress = (done: number) => setSending((before) => before && { ...before, done });
-    const batch = { files, signal: abort.signal, onProgress };
+    const batch = { files, tenant, signal: abort.signal, onProgress };
     setSending({ abort, done: 0 });
     setProblem('');
     try {
-      await (way === 'look' ? storeAsFiles(batch, page) : storeInService(batch, service, page));
+      await (way === 'look' ? storeAsFiles(batch, page) : storeInService(batch, service.trim(), page));
       close();
     } catch (error) {
-      if (!abort.signal.aborted) setProblem(messageOf(error));
+      if (!abort.signal.aborted) setProblem(error);
       setSending(null);
     }
   };
   const obstacle = way === 'look' ? sizeProblem(files) : '';
-  const isReady = files.length > 0 && !obstacle && (way === 'look' || service !== '');
+  const isReady = files.length > 0 && !obstacle && (way === 'look' || service.trim() !== '');
   const progress = sending && files.length > 1 ? ` ${sending.done + 1} of ${files.length}` : '';
   return (
     <Dialog
@@ -150,17 +171,13 @@ export function Upload({ dropped, close }: Props) {
         className="form upload"
         onSubmit={(event) => {
           event.preventDefault();
-          void submit();
+          void submit(state.tenant);
         }}
       >
         <DropZone files={files} choose={(list) => void choose(list)} />
         <Purpose way={way} choose={setWay} />
         {way === 'store' && <ServiceField value={service} change={setService} />}
-        {(problem || obstacle) && (
-          <p className="problem" role="alert">
-            {problem || obstacle}
-          </p>
-        )}
+        <Failure error={problem || obstacle} choose={(tenant) => void submit(tenant)} />
         <p className="hint">{describeWay(way, state.tenant, files.length)}</p>
         <div className="form-actions">
           {sending && (
@@ -227,8 +244,6 @@ function ServiceField({ value, change }: { value: string; change: (value: string
       <input
         className="input"
         value={value}
-        pattern="[a-zA-Z0-9_.\/\-]+"
-        title="Letters, digits, _ . / -"
         required
         spellCheck={false}
         onChange={(event) => change(event.target.value)}

@@ -4,10 +4,11 @@ import { useEffect, useState } from 'react';
 import { stats } from '../data/api';
 import { copy } from '../data/share';
 import { usePage } from '../data/state';
-import { recentTenants } from '../data/auth';
+import { person, recentTenants, token } from '../data/auth';
 import { OF_SERVICE } from '../data/url';
 import { Icon } from '../ui/icons';
 import { RefusedHint } from '../ui/refusals';
+import { openAccessForm } from '../ui/tenant-choice';
 import { commands } from './welcome/commands';
 
 const POLL_MS = 2000;
@@ -15,13 +16,15 @@ const POLL_MS = 2000;
 export function Welcome({ upload }: { upload: () => void }) {
   const { state, refresh } = usePage();
   useRefreshOnFirstProfile();
+  // A caller with a token may see only a part of the server.
+  const scope = state.tenant ? ` for tenant ${state.tenant}` : token() || person() ? ' for you' : '';
   return (
     <section className="welcome" aria-label="Send the first profile">
       {state.tenant && <EmptyTenant />}
       {state.tenant ? <h2>If this tenant is new, send the first profile</h2> : <h1>Send the first profile</h1>}
       <p className="muted">
-        This server has no profiles{state.tenant ? ` for tenant ${state.tenant}` : ''} yet. This page shows the first
-        one when it arrives. To look around with example data, run <code>flamelake demo</code>.
+        This server has no profiles{scope} yet. This page shows the first one when it arrives. To look around with
+        example data, run <code>flamelake demo</code>.
       </p>
       <RefusedHint />
       <WaysToSend />
@@ -75,7 +78,7 @@ function EmptyTenant() {
             {each}
           </button>
         ))}
-        <button type="button" className="button" onClick={() => document.getElementById('tenant')?.click()}>
+        <button type="button" className="button" onClick={openAccessForm}>
           <Icon name="tenant" /> <span>Another tenant</span>
         </button>
       </div>
@@ -89,7 +92,8 @@ function WaysToSend() {
   // The address includes the path under which a proxy serves the server.
   const url = new URL('.', location.href).href.slice(0, -1);
   const isSafeToPaste = /^[\w.-]*$/.test(state.tenant);
-  const all = commands(url, isSafeToPaste ? state.tenant : 'TENANT');
+  const needsToken = Boolean(token() || person());
+  const all = commands(url, isSafeToPaste ? state.tenant : 'TENANT', needsToken);
   return (
     <>
       {' '}
@@ -128,6 +132,11 @@ function WaysToSend() {
           <Icon name="copy" /> <span>Copy</span>
         </button>
       </div>
+      {needsToken && (
+        <p className="muted">
+          Replace <code>TOKEN</code> with a token that has the permission <code>push</code>.
+        </p>
+      )}
     </>
   );
 }

@@ -118,6 +118,11 @@ fn a_page_of_another_site_cannot_use_a_stored_password() -> anyhow::Result<()> {
 }
 
 #[test]
+fn the_page_shows_only_the_data_of_its_caller_and_selection() -> anyhow::Result<()> {
+    run_browser_tests("callers")
+}
+
+#[test]
 fn people_sign_in_at_their_provider() -> anyhow::Result<()> {
     run_browser_tests("sign-on")
 }

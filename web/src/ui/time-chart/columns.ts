@@ -31,16 +31,28 @@ export interface Overlays extends Pick<Backdrop, 'earlier' | 'versions'> {
 /** A line is interrupted between two points that are more than this many times its usual spacing apart. */
 const HOLE = 2.5;
 
+/** No chart has more steps than this, unless its lines are still those of a much shorter range. */
+const STEPS_MAX = 20_000;
+
+/** Returns the part of the range for which the grid is built. That is all of it, unless it has too many steps. */
+function spanOfGrid(lines: Line[], range: Instants, step: number): Instants {
+  if (range.end - range.start <= STEPS_MAX * step * 1000) return range;
+  const ends = lines.flatMap(({ times }) => (times.length ? [times[0], times[times.length - 1]] : []));
+  if (ends.length === 0) return { start: range.end, end: range.end };
+  return { start: Math.max(range.start, Math.min(...ends)), end: Math.min(range.end, Math.max(...ends)) };
+}
+
 /**
  * Puts all lines on one grid of times. The grid follows the points, so it need not begin at the start of the range.
  *
  * Where a line has no point, its value is null if the line is interrupted there, and undefined if its neighbours are
  * joined.
  */
-export function table(lines: Line[], range: Instants, step: number): uPlot.AlignedData {
+export function table(lines: Line[], whole: Instants, step: number): uPlot.AlignedData {
   const grid = new Map<number, number>();
   const xs: number[] = [];
   if (!(step > 0)) return [xs];
+  const range = spanOfGrid(lines, whole, step);
   const first = lines.find((line) => line.times.length)?.times[0] ?? range.start;
   for (
     let time = first - Math.floor((first - range.start) / step / 1000) * step * 1000;

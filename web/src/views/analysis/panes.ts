@@ -46,7 +46,16 @@ export function availablePanes(props: AnalysisProps, shown: ShownTree): PaneOpti
 export const showsOneFunction = (pane: Pane): boolean => pane === 'sandwich' || pane === 'lines';
 
 /** Whether the pane rearranges all stacks, so that the focused block does not apply to it. */
-export const showsAllStacks = (pane: Pane): boolean => pane === 'inverted' || pane === 'calls';
+export const showsAllStacks = (pane: Pane): boolean => ['sandwich', 'inverted', 'calls'].includes(pane);
+
+const NO_PATH: string[] = [];
+
+/**
+ * Returns the call path with which the stacks of a pane begin. The pane, its table, its heading and its exports all
+ * follow it.
+ */
+export const pathOfPane = (pane: Pane, { path, isRealPath }: ShownTree): string[] =>
+  showsAllStacks(pane) || (pane === 'lines' && !isRealPath) ? NO_PATH : path;
 
 /** Returns the class that divides the width between the table and the pane. */
 export function layoutClassOf(pane: Pane): string {

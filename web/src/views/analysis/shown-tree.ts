@@ -11,7 +11,7 @@ import type { Source } from '../../data/tables';
 import { collapseRecursion, hasRecursion, leftHeavy } from '../../flame/build';
 import type { Theme } from '../../flame/color';
 import { search as searchTree, type Found } from '../../flame/search';
-import { findKey, isCut, nodeKey, type FlameTree } from '../../flame/tree';
+import { callSite, findKey, isCut, nodeKey, OTHER, type FlameTree } from '../../flame/tree';
 import { formatSpan, spanOf } from '../../flame/zoom';
 
 /** A graph of stored profiles, or any other tree with the unit of its values. */
@@ -22,7 +22,7 @@ interface Options {
   title: string;
   /** The name of exported files, without their extension. */
   name: string;
-  /** The sentences below the title of an exported page. */
+  /** Sentences below the title of an export, besides those that name its profiles and stacks. */
   remarks?: string[];
   stale: boolean;
   /** Whether this is the second of two analyses on the page. Only the first one has the key for searching. */
@@ -48,16 +48,14 @@ interface Options {
   /** The file and line of each function in the table of own code. */
   ownPlaces?: ReadonlyMap<string, Place>;
 
-  /** Saves the pprof of one of the graph's stored types. */
-  pprof?: (type: string, withLabels: boolean) => Promise<void>;
   /** Charts the cost of a call path over time. */
   onCallSite?: (path: string[]) => void;
   /** Renders the pane of functions over time. `open` shows a function in the graph. */
   trend?: (open: (name: string) => void) => ReactNode;
   /** Renders the pane of functions that changed. `open` shows a function in the graph. */
   changes?: (open: (name: string) => void) => ReactNode;
-  /** Renders the lines of a function, if the tree is not of stored profiles. */
-  lines?: (name: string) => ReactNode;
+  /** Renders the lines of a function in the stacks that begin with `path`, if the tree is not of stored profiles. */
+  lines?: (name: string, path: string[]) => ReactNode;
 }
 
 export type AnalysisProps = Subject & Options;
@@ -85,6 +83,10 @@ export interface ShownTree {
   /** The focused node of `tree`. */
   zoom: number;
   setZoom: (node: number) => void;
+  /** The call path of that node. */
+  path: string[];
+  /** Whether profiles have that path. They do not if it has collapsed frames or bare addresses, or ends in `other`. */
+  isRealPath: boolean;
   /** The search text, which follows the field with a delay if drawing is slow. */
   query: string;
   found: Found | null;
@@ -127,11 +129,15 @@ export function useShownTree(props: AnalysisProps): ShownTree {
     [tree, update, isOrdered],
   );
 
+  const path = useMemo(() => callSite(tree, zoom), [tree, zoom]);
+  const isInOriginal = useMemo(() => !state.collapse || !hasRecursion(original), [state.collapse, original]);
+
   const granularity = granularityOf(state.stacks);
   const profiles = graph?.source ?? (sides && sourceOfDiff(sides, original)) ?? undefined;
   const hasExactTables = graph ? graph.table !== null : wasCut;
   // The server has no graphs of a tree that the browser has built from bare addresses.
   const isOfAddresses = graph?.table === null;
+  const isUnnamed = (frame: string) => graph?.binaries?.some(({ binary }) => frame === `[${binary}]`);
   return {
     original,
     tree,
@@ -146,6 +152,8 @@ export function useShownTree(props: AnalysisProps): ShownTree {
     granularity,
     zoom,
     setZoom,
+    path,
+    isRealPath: isInOriginal && !isOfAddresses && !(wasCut && path.at(-1) === OTHER) && !path.some(isUnnamed),
     query,
     found,
   };

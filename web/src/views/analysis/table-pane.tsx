@@ -11,7 +11,7 @@ import type { FunctionRow } from '../../flame/functions';
 import { findKey } from '../../flame/tree';
 import { FunctionTable } from '../../ui/function-table';
 import { HEADINGS } from '../../ui/stack-filter';
-import { showsAllStacks, showsOneFunction } from './panes';
+import { pathOfPane, showsOneFunction } from './panes';
 import type { AnalysisProps, ShownTree } from './shown-tree';
 
 export interface Listing extends Rows {
@@ -26,7 +26,7 @@ export interface Listing extends Rows {
 export function useListing({ graph }: AnalysisProps, shown: ShownTree, pane: Pane): Listing {
   const { state } = usePage();
   const { listed, query } = shown;
-  const isFocused = shown.zoom > 0 && !showsOneFunction(pane) && !showsAllStacks(pane);
+  const isFocused = pathOfPane(pane, shown).length > 0;
   const root = useMemo(
     () => (isFocused ? Math.max(0, findKey(listed, state.focus)) : 0),
     [isFocused, listed, state.focus],

@@ -11,12 +11,14 @@ export function eventText(event: FindingEvent, now: number): string {
   const { kind, by, detail, change, until_ms: until } = event;
   const figures = change ? `: ${change}` : '';
   const subject = event.is_of_service ? 'Service dismissed' : 'Dismissed';
+  // The event of a finding does not say whether its later episodes were dismissed too.
+  const length = until ? ` until ${momentText(until, now)}` : event.is_of_service ? ' for good' : '';
   const texts: Partial<Record<FindingEvent['kind'], string>> = {
     opened: `Opened${figures}`,
     worsened: `Became worse${figures}`,
     sent: `Sent to ${detail}${figures}`,
     alerted: `Your alert ${detail} fired${figures && `, and was answered${figures}`}`,
-    dismissed: `${subject} ${until ? `until ${momentText(until, now)}` : 'for good'}${reasonText(by, detail)}`,
+    dismissed: `${subject}${length}${reasonText(by, detail)}`,
     restored: by ? `Restored by ${by}` : 'The dismissal ended',
     resolved: 'Resolved',
     end_sent: `End sent to ${detail}`,

@@ -106,7 +106,7 @@ function Panes({ finding, evidence, theme, stacks }: Props & { stacks: EvidenceS
             ref={null}
           />
         )}
-        {pane === 'lines' && analysis.lines?.(func)}
+        {pane === 'lines' && analysis.lines?.(func, [])}
         {pane === 'sandwich' && (
           <Sandwich
             {...lookOf(analysis, shown, page)}

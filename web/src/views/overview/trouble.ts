@@ -31,7 +31,8 @@ function isLeakIn({ to }: KindOverview, finding: Finding, kinds: readonly Kind[]
 function listBands({ deviations, to }: KindOverview, faults: Lead[], leaks: Finding[]): Instants[] {
   if (leaks.length > 0) {
     const start = Math.min(...leaks.map(({ since_ms: since }) => since));
-    return [{ start: Math.max(start, to.from_ms), end: to.until_ms }];
+    const end = Math.max(...leaks.map(({ resolved_ms: resolved }) => resolved ?? Infinity));
+    return [{ start: Math.max(start, to.from_ms), end: Math.min(end, to.until_ms) }];
   }
   if (deviations.length > 0) return deviations.map(({ from_ms: start, until_ms: end }) => ({ start, end }));
   return faults.flatMap((lead) => (lead.since_ms ? [{ start: lead.since_ms, end: lead.to.until_ms }] : []));

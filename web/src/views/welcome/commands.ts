@@ -3,13 +3,17 @@
 /** Joins lines of code. A false condition in place of a line leaves that line out. */
 const code = (...lines: (string | false)[]): string => lines.filter((line) => line !== false).join('\n');
 
-/** Returns the commands for each way of sending profiles. `url` is the address of the server. */
-export function commands(url: string, tenant: string): { name: string; text: string }[] {
+/**
+ * Returns the commands for each way of sending profiles. `url` is the address of the server. If it `needsToken`, they
+ * have the word `TOKEN` in its place.
+ */
+export function commands(url: string, tenant: string, needsToken = false): { name: string; text: string }[] {
   const hasTenant = tenant !== '';
-  const header = hasTenant ? ` -H 'X-Scope-OrgID: ${tenant}'` : '';
+  const header =
+    (hasTenant ? ` -H 'X-Scope-OrgID: ${tenant}'` : '') + (needsToken ? " -H 'Authorization: Bearer TOKEN'" : '');
   const server = hasTenant ? `--url ${url} --tenant '${tenant}'` : `--url ${url}`;
-  const nodeTenant = hasTenant ? `, tenantID: '${tenant}'` : '';
-  const datadogUrl = hasTenant ? url.replace('//', `//${tenant}:TOKEN@`) : url;
+  const tokenOfCommand = needsToken && 'export FLAMELAKE_TOKEN=TOKEN';
+  const datadogUrl = hasTenant || needsToken ? url.replace('//', `//${tenant}:TOKEN@`) : url;
   const texts = {
     curl: code(
       `printf 'main;work;encode 30\\nmain;work;send 12\\n' \\`,
@@ -18,10 +22,12 @@ export function commands(url: string, tenant: string): { name: string; text: str
     ),
     'flamelake scrape': code(
       '# a Go program that imports net/http/pprof',
+      tokenOfCommand,
       `flamelake scrape http://localhost:6060 --label service_name=my-app ${server}`,
     ),
     'flamelake push': code(
       '# pprof, JFR, perf script, .cpuprofile, cProfile, callgrind and more',
+      tokenOfCommand,
       `flamelake push cpu.pb.gz --label service_name=my-app ${server}`,
     ),
     Python: code(
@@ -32,6 +38,8 @@ export function commands(url: string, tenant: string): { name: string; text: str
       '    application_name="my-app",',
       `    server_address="${url}",`,
       hasTenant && `    tenant_id="${tenant}",`,
+      needsToken && '    basic_auth_username="agent",',
+      needsToken && '    basic_auth_password="TOKEN",',
       ')',
     ),
     Go: code(
@@ -42,6 +50,8 @@ export function commands(url: string, tenant: string): { name: string; text: str
       '\tApplicationName: "my-app",',
       `\tServerAddress:   "${url}",`,
       hasTenant && `\tTenantID:        "${tenant}",`,
+      needsToken && '\n\tBasicAuthUser:     "agent",',
+      needsToken && '\tBasicAuthPassword: "TOKEN",',
       '})',
     ),
     Java: code(
@@ -49,13 +59,20 @@ export function commands(url: string, tenant: string): { name: string; text: str
       'export PYROSCOPE_APPLICATION_NAME=my-app',
       `export PYROSCOPE_SERVER_ADDRESS=${url}`,
       hasTenant && `export PYROSCOPE_TENANT_ID=${tenant}`,
+      needsToken && 'export PYROSCOPE_BASIC_AUTH_USER=agent PYROSCOPE_BASIC_AUTH_PASSWORD=TOKEN',
       'java -javaagent:pyroscope.jar -jar app.jar',
     ),
     'Node.js': code(
       '// npm install @pyroscope/nodejs',
       "const Pyroscope = require('@pyroscope/nodejs')",
       '',
-      `Pyroscope.init({ appName: 'my-app', serverAddress: '${url}'${nodeTenant} })`,
+      'Pyroscope.init({',
+      "  appName: 'my-app',",
+      `  serverAddress: '${url}',`,
+      hasTenant && `  tenantID: '${tenant}',`,
+      needsToken && "  basicAuthUser: 'agent',",
+      needsToken && "  basicAuthPassword: 'TOKEN',",
+      '})',
       'Pyroscope.start()',
     ),
     Ruby: code(
@@ -66,10 +83,13 @@ export function commands(url: string, tenant: string): { name: string; text: str
       "  config.application_name = 'my-app'",
       `  config.server_address = '${url}'`,
       hasTenant && `  config.tenant_id = '${tenant}'`,
+      needsToken && "  config.basic_auth_username = 'agent'",
+      needsToken && "  config.basic_auth_password = 'TOKEN'",
       'end',
     ),
     'Rust, C': code(
       'perf record -e cpu-clock -F 99 --call-graph dwarf ./my-app',
+      tokenOfCommand,
       `perf script | flamelake push - --label service_name=my-app ${server}`,
     ),
     '.NET, PHP': code(
