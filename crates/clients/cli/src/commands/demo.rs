@@ -8,9 +8,11 @@ mod profiles;
 use std::time::Duration;
 
 use anyhow::bail;
+use bytes::Bytes;
 use clap::Args;
 use flamelake_api::push::v1::PushRequest;
 use flamelake_client::{Client, ClientOptions, retry_transient};
+use flamelake_detection::finding::FindingList;
 use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
 use flamelake_runtime::clock::{SharedClock, SystemClock};
 use futures::future::try_join;
@@ -76,10 +78,13 @@ impl Demo {
 
     /// Shows what there is to find in the history that ends at `end_ms`.
     async fn show_findings(&self, client: &Client, end_ms: i64, url: &str) -> anyhow::Result<()> {
-        for finding in client.refresh_findings("", end_ms - HISTORY_MS).await?.findings {
+        // A server that has just started would wait some minutes before it checks for incidents.
+        let refresh = format!("api/v1/findings/refresh?from={}&incidents=true", end_ms - HISTORY_MS);
+        let answer = client.post_body(&refresh, "application/json", Bytes::new()).await?;
+        for finding in serde_json::from_slice::<FindingList>(&answer)?.findings {
             print_to_stdout(&format!("  {}: {} {}\n", finding.kind.name(), finding.title, finding.summary))?;
         }
-        print_to_stdout(&format!("  lock: open the service checkout\n  slow trace: search for {SLOW_TRACE}\n"))?;
+        print_to_stdout(&format!("  slow trace: search for {SLOW_TRACE}\n"))?;
         let page = format!("{url}/?from=now-6h");
         print_to_stdout(&format!("{page}\nPress Ctrl-C to stop.\n"))?;
         if !self.no_browser {
