@@ -10,6 +10,7 @@ pub(crate) mod ingestion_health;
 pub(crate) mod sharing;
 pub(crate) mod progress;
 pub(crate) mod tenants;
+mod turn;
 pub(crate) mod round_schedule;
 mod round;
 mod inspection;

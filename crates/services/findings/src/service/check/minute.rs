@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_detection::incident::HISTORY;
+use flamelake_detection::incident::changes::{ChangeRanking, ChangeWindow};
 use flamelake_detection::overview::Badge;
 use flamelake_model::{DAY_MS, MINUTE_MS, StatusError, TenantId};
 use flamelake_overview::{Overviews, TenantMinute};
@@ -17,8 +18,10 @@ use tokio::sync::{OnceCell, Semaphore};
 
 use self::service::{KnownService, ServiceCheck, ServiceCheckResult, ServiceCheckState, list_known_services};
 use super::ingestion_health::{IngestionHealth, RECENT_PUSH_MS, SuppressionReason};
+use super::turn::Turn;
 use crate::scope::is_watched;
 use crate::service::FindingsService;
+use crate::service::keep::change::CheckSummary;
 use crate::service::keep::document::FindingsDocument;
 use crate::service::keep::verdict::Verdict;
 
@@ -42,10 +45,17 @@ impl MinuteCheck {
     }
 }
 
-/// Gives the verdicts of a minute. Tests of the later steps give their own.
+/// Gives the verdicts of a minute, and the rankings for alerts. Tests of the later steps give their own.
 #[async_trait]
 pub(crate) trait CheckMinute: std::fmt::Debug + Send + Sync {
     async fn check(&self, task: MinuteTask<'_>, memory: &mut TenantCheckState) -> Result<TenantVerdicts, StatusError>;
+
+    async fn rank_changes(
+        &self,
+        tenant: &TenantId,
+        selector: &str,
+        window: ChangeWindow,
+    ) -> Result<ChangeRanking, StatusError>;
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -56,6 +66,7 @@ pub(crate) struct MinuteTask<'a> {
     pub(crate) until_ms: i64,
     pub(crate) known: &'a FindingsDocument,
     pub(crate) ingestion_health: &'a IngestionHealth,
+    pub(crate) turn: &'a Turn<'a>,
 }
 
 /// The result of one check of a tenant.
@@ -102,6 +113,15 @@ struct SharedMinute<'a> {
 
 #[async_trait]
 impl CheckMinute for ProfileCheck {
+    async fn rank_changes(
+        &self,
+        tenant: &TenantId,
+        selector: &str,
+        window: ChangeWindow,
+    ) -> Result<ChangeRanking, StatusError> {
+        self.api.rank_changes_for_alert(tenant, selector, window).await
+    }
+
     async fn check(&self, task: MinuteTask<'_>, memory: &mut TenantCheckState) -> Result<TenantVerdicts, StatusError> {
         let MinuteTask { findings, tenant, until_ms, .. } = task;
         let minute = &TenantMinute::new(&self.api, tenant, until_ms);
@@ -116,7 +136,10 @@ impl CheckMinute for ProfileCheck {
 
         let mut found = TenantVerdicts { services: checks.len(), ..TenantVerdicts::default() };
         let mut is_troubled = task.known.list_incidents().next().is_some();
-        for batch in split_into_batches(checks) {
+        for (number, batch) in split_into_batches(checks).into_iter().enumerate() {
+            if number > 0 {
+                task.turn.let_others_run().await;
+            }
             let runs: Vec<_> = batch.into_iter().map(|check| Box::pin(check.run(minute.add_service()))).collect();
             let (checked_services, ()) = futures::join!(join_all(runs), minute.serve_batch());
             let has_new_fault = checked_services.iter().any(|checked| checked.has_new_fault);
@@ -125,7 +148,9 @@ impl CheckMinute for ProfileCheck {
             }
             is_troubled |= has_new_fault;
             // The other batches can take minutes. If this fails, the verdicts are stored with the last ones.
-            if has_new_fault && findings.commit(tenant, task.known, &found.verdicts, |_| ()).await.is_ok() {
+            if has_new_fault
+                && findings.commit(tenant, task.known, &found.verdicts, CheckSummary::default()).await.is_ok()
+            {
                 found.verdicts.clear();
             }
         }

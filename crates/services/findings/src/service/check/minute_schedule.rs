@@ -1,6 +1,7 @@
 //! Has every tenant checked for incidents once a minute, and stores the verdicts (docs/design/findings.md#incidents).
 //!
-//! Tenants are checked side by side, and a minute does not wait for the one before it. So a large tenant delays only itself.
+//! Tenants are checked side by side, and a minute does not wait for the one before it. A tenant gives up its turn after each batch
+//! of services, so a large tenant delays only itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,11 +11,11 @@ use flamelake_api::roles::ProfileAbsenceQuery;
 use flamelake_detection::incident::RECENT;
 use flamelake_model::{MINUTE_MS, SECOND_MS, StatusError, TenantId, TenantLife};
 use flamelake_runtime::boxed;
+use flamelake_runtime::fair::FairSemaphore;
 use futures::StreamExt as _;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -22,7 +23,9 @@ use super::ingestion_health::IngestionHealth;
 use super::minute::{MinuteTask, TenantCheckState, TenantVerdicts};
 use super::round::LATE_MS;
 use super::round_schedule::SILENT_EVERY_MS;
-use crate::service::keep::document::{FindingsDocument, IncidentCheck, service_key};
+use super::turn::Turn;
+use crate::service::keep::change::CheckSummary;
+use crate::service::keep::document::{FindingsDocument, IncidentCheck};
 use crate::service::keep::verdict::Verdict;
 use crate::service::{CLOCK_POLL, FindingsService};
 
@@ -35,8 +38,6 @@ const LONG_CHECK: Duration = Duration::from_secs(30);
 const START_DELAY_MS: i64 = RECENT as i64 * MINUTE_MS;
 /// Maximum number of tenants that are checked concurrently.
 const TENANTS_AT_ONCE: usize = 4;
-/// A tenant's document is read again after this time, in case a change of it was not announced.
-const RELOAD_EVERY_MS: i64 = 30 * MINUTE_MS;
 /// While the server keeps refusing pushes, the end of that gap is stored only this often.
 const GAP_STORED_EVERY_MS: i64 = 10 * MINUTE_MS;
 
@@ -44,12 +45,12 @@ const GAP_STORED_EVERY_MS: i64 = 10 * MINUTE_MS;
 #[derive(Debug)]
 pub(crate) struct MinuteSchedule {
     tenants: Mutex<BTreeMap<TenantLife, Arc<ScheduledTenant>>>,
-    permits: Semaphore,
+    turns: FairSemaphore<TenantId>,
 }
 
 impl Default for MinuteSchedule {
     fn default() -> Self {
-        Self { tenants: Mutex::default(), permits: Semaphore::new(TENANTS_AT_ONCE) }
+        Self { tenants: Mutex::default(), turns: FairSemaphore::new(TENANTS_AT_ONCE) }
     }
 }
 
@@ -108,7 +109,6 @@ impl FindingsService {
         self.directories.forget_old(until_ms);
         self.report_lag();
         let unflushed = (self.deps.list_unflushed_tenants)().await;
-        self.poll_peers().await;
         let tenants = match self.schedule_tenants(&unflushed).await {
             Ok(tenants) => tenants,
             Err(error) => {
@@ -127,6 +127,15 @@ impl FindingsService {
             self.metrics.incidents_checked.set(until_ms / SECOND_MS);
         }
         self.report_lag();
+    }
+
+    /// Checks the last whole minute of one tenant, without waiting for the schedule or for the delay after the start.
+    pub(crate) async fn check_for_incidents_now(&self, tenant: &TenantId) -> Result<(), StatusError> {
+        let life = self.deps.limits.lives().current(tenant);
+        let own = Arc::clone(self.minutes.tenants.lock().entry(life).or_default());
+        let mut state = own.state.lock().await;
+        let turn = Turn::take(&self.minutes.turns, tenant).await;
+        Box::pin(self.check_tenant(tenant, &mut state, &turn)).await
     }
 
     fn report_lag(&self) {
@@ -163,7 +172,7 @@ impl FindingsService {
         if state.rests_until > clock.monotonic() {
             clock.sleep(state.rests_until.saturating_sub(clock.monotonic())).await;
         }
-        let _permit = self.minutes.permits.acquire().await;
+        let turn = Turn::take(&self.minutes.turns, tenant).await;
         drop(waiting);
 
         let started = clock.monotonic();
@@ -171,7 +180,7 @@ impl FindingsService {
         if !is_troubled && !self.is_sending(tenant, &mut state, has_unflushed_rows).await {
             self.progress.of(tenant).rest();
             state.memory = TenantCheckState::default();
-        } else if let Err(error) = Box::pin(self.check_tenant(tenant, &mut state)).await {
+        } else if let Err(error) = Box::pin(self.check_tenant(tenant, &mut state, &turn)).await {
             warn!(%tenant, %error, "cannot check this tenant for incidents; will retry in a minute");
         }
         if clock.monotonic().saturating_sub(started) > LONG_CHECK {
@@ -198,26 +207,20 @@ impl FindingsService {
         !is_idle
     }
 
-    async fn check_tenant(&self, tenant: &TenantId, state: &mut TenantState) -> Result<(), StatusError> {
+    async fn check_tenant(
+        &self,
+        tenant: &TenantId,
+        state: &mut TenantState,
+        turn: &Turn<'_>,
+    ) -> Result<(), StatusError> {
         let known = self.find_known(tenant).await?;
-        let Err(error) = Box::pin(self.check_and_store(tenant, state, &known)).await else { return Ok(()) };
-        let newer = self.publish(tenant, &self.load_retained(tenant).await?).await;
+        let Err(error) = Box::pin(self.check_and_store(tenant, state, &known, turn)).await else { return Ok(()) };
+        let newer = self.publish_read(tenant, &self.load_retained(tenant).await?).await;
         if newer.erased.last() == known.erased.last() {
             return Err(error);
         }
         // A delete has voided the verdicts.
-        Box::pin(self.check_and_store(tenant, state, &newer)).await
-    }
-
-    /// Returns the tenant's document, from memory if no change is known.
-    async fn find_known(&self, tenant: &TenantId) -> Result<Arc<FindingsDocument>, StatusError> {
-        let now_ms = self.now_ms();
-        let kept = self.progress.of(tenant).known.clone();
-        match kept.filter(|(_, read_ms)| (now_ms - read_ms).abs() < RELOAD_EVERY_MS) {
-            Some((known, _)) => Ok(known),
-            // Another querier may have left notifications unsent.
-            None => Ok(self.publish(tenant, &self.load_retained(tenant).await?).await),
-        }
+        Box::pin(self.check_and_store(tenant, state, &newer, turn)).await
     }
 
     async fn check_and_store(
@@ -225,6 +228,7 @@ impl FindingsService {
         tenant: &TenantId,
         state: &mut TenantState,
         known: &FindingsDocument,
+        turn: &Turn<'_>,
     ) -> Result<(), StatusError> {
         let last_delete = known.erased.last().cloned();
         if state.last_delete != last_delete {
@@ -232,12 +236,11 @@ impl FindingsService {
             self.refresh_catalog(tenant).await?;
             state.memory = TenantCheckState::default();
             state.last_delete.clone_from(&last_delete);
-            self.announce_change(tenant);
         }
         let until_ms = start_of_minute(self.now_ms());
         let arrivals = (self.deps.read_arrivals)(tenant.clone()).await;
         let ingestion_health = &IngestionHealth::new(until_ms, arrivals, self.find_listening_start_ms(known));
-        let task = MinuteTask { findings: self, tenant, until_ms, known, ingestion_health };
+        let task = MinuteTask { findings: self, tenant, until_ms, known, ingestion_health, turn };
         let found = self.deps.incidents.0.check(task, &mut state.memory).await?;
         self.report_failures(tenant, &found);
 
@@ -246,12 +249,6 @@ impl FindingsService {
             services: found.services,
             failed: found.failures.len(),
             notes: found.notes,
-            unjudged: found
-                .failures
-                .keys()
-                .chain(found.suppressed.values().flatten())
-                .map(|it| service_key(it))
-                .collect(),
             suppressions: ingestion_health.write_notes(&found.suppressed),
             listening_since_ms: ingestion_health.since_ms,
             is_stalled: found.is_stalled,
@@ -268,7 +265,6 @@ impl FindingsService {
         verdicts: &[Verdict],
         own: IncidentCheck,
     ) -> Result<(), StatusError> {
-        let until_ms = own.until_ms;
         // An incident ends some minutes after its last verdict, and the receivers must hear of that.
         let is_troubled = self.progress.of(tenant).is_troubled && (self.deps.owns)(tenant);
         let must_commit = is_troubled || !verdicts.is_empty();
@@ -279,13 +275,7 @@ impl FindingsService {
         if !must_commit && check.is_none() {
             return Ok(());
         }
-        let finish = |document: &mut FindingsDocument| {
-            // Another querier may have stored a newer check.
-            if check.is_some() && document.find_current_check(until_ms).is_none_or(|it| it.until_ms <= until_ms) {
-                document.incident_check.clone_from(&check);
-            }
-        };
-        self.commit(tenant, known, verdicts, finish).await.map(drop)
+        self.commit(tenant, known, verdicts, CheckSummary { incident_check: check, ..CheckSummary::default() }).await
     }
 
     fn report_failures(&self, tenant: &TenantId, found: &TenantVerdicts) {
