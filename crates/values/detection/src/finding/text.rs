@@ -1,20 +1,36 @@
-//! Writes the texts that are added to findings and releases when a client requests them. These are the yearly costs, the scope and the
-//! duration, the summary of what was checked, and the verdict in Markdown.
+//! Writes the texts that are added to findings and releases when a client requests them. These are the yearly costs, the scope, the
+//! sentences of an incident, the summary of what was checked, and the verdict in Markdown.
 
 use flamelake_comparison::markup::{format_code, format_words};
 use flamelake_readings::amount::format_count_with_noun;
 use flamelake_readings::money::Prices;
 use jiff::Timestamp;
 
-use super::{Ending, Finding, FindingScanProgress, FindingState, Release, ReleaseVerdict};
+use super::sentence::TroubleDuration;
+use super::{Dismissal, Ending, Finding, FindingList, FindingScanProgress, FindingState, Release, ReleaseVerdict};
 
 impl Finding {
     /// Makes a stored finding ready for a reader. Messages and answers all take this step, so they have the same words and figures.
     pub fn present(&mut self, prices: &Prices) {
         self.scope = Some(self.find_scope());
         self.change = self.describe_change();
-        self.renew_duration();
+        // The check confirms an incident until some calm minutes have shown its end.
+        self.seen_ms = self.seen_ms.min(self.resolved_ms.unwrap_or(i64::MAX));
+        self.write_summary();
         self.set_yearly_cost(prices);
+    }
+
+    /// Replaces the figures of an incident with their sentences, which state how long the finding itself has lasted.
+    pub fn write_summary(&mut self) {
+        if self.figures.is_empty() {
+            return;
+        }
+        let duration = TroubleDuration {
+            length_ms: (self.resolved_ms.unwrap_or(self.seen_ms) - self.since_ms).max(0),
+            is_onset_known: self.is_onset_known,
+            is_ongoing: self.resolved_ms.is_none(),
+        };
+        self.summary = self.figures.drain(..).map(|figures| figures.describe(duration)).collect::<Vec<_>>().join(" ");
     }
 
     /// Whether the trouble showed at any time from `from_ms` to `until_ms`.
@@ -30,6 +46,44 @@ impl Finding {
             of_cores.or_else(|| prices.yearly_cost_of_memory(self.memory_bytes).filter(|_| self.memory_bytes > 0.0));
         self.cost_per_year = cost.as_ref().map(|cost| cost.per_year);
         self.cost_text = cost.map(|cost| format!("about {} a year", cost.text)).unwrap_or_default();
+    }
+}
+
+impl Dismissal {
+    /// Says who has dismissed a finding or a service, for how long and why. The caller formats the users' texts and the time.
+    pub fn describe(&self, format_text: impl Fn(&str) -> String, format_time: impl Fn(i64) -> String) -> String {
+        let add = |words: &str, text: &str| match text {
+            "" => String::new(),
+            text => format!("{words}{}", format_text(text)),
+        };
+        let start = match &self.service {
+            Some(service) => {
+                let service = format_text(service) + &add(" in ", &self.tenant);
+                format!("The service {service} is dismissed{}", add(" in the environment ", &self.environment))
+            }
+            None => "Dismissed".to_owned(),
+        };
+        let end = match self.until_ms {
+            Some(until_ms) => format_time(until_ms),
+            None if self.for_good || self.service.is_some() => "it is restored".to_owned(),
+            None => "it is over".to_owned(),
+        };
+        let reason = if self.reason.is_empty() { ".".to_owned() } else { add(": ", &self.reason) };
+        format!("{start}{} until {end}{reason}", add(" by ", &self.by))
+    }
+}
+
+impl FindingList {
+    /// Says that the list is empty, unless that is only because the requested service is unknown. `has_all_states` is true if the request
+    /// was not only for open findings.
+    pub fn describe_emptiness(&self, has_all_states: bool) -> Option<&'static str> {
+        let is_unknown = self.notes.iter().any(|note| note.kind == "unknown_service");
+        match (has_all_states, self.dismissals.is_empty()) {
+            _ if is_unknown || !self.findings.is_empty() => None,
+            (true, _) => Some("No findings."),
+            (false, true) => Some("No open findings."),
+            (false, false) => Some("No open findings, but those of a dismissed service are hidden."),
+        }
     }
 }
 
@@ -175,6 +229,34 @@ fn describe(finding: &Finding) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_sentences_of_a_stored_incident_state_its_own_duration() {
+        let stored = r#"{"kind": "incident", "seen_ms": 2400000, "figures": [{"symptom": "rise", "measure": "CPU", "unit": "cores",
+            "before": 1, "now": 2, "code": {"function": "wait for 2 minutes."}, "pods": {"first": ["a", "b", "c"], "more": 2}}]}"#;
+        let read = |resolved_ms: Option<i64>| {
+            let mut finding = Finding { resolved_ms, ..serde_json::from_str(stored).unwrap() };
+            finding.write_summary();
+            assert_eq!(finding.figures, []);
+            finding.summary
+        };
+        let start = "CPU on a, b, c and 2 more: 2.00 cores in wait for 2 minutes., where 1.00 cores is usual";
+        assert_eq!(read(None), format!("{start}, for 40 minutes so far."));
+        assert_eq!(read(Some(3 * 3_600_000)), format!("{start}, for 3 hours."));
+    }
+
+    #[test]
+    fn a_dismissal_says_what_it_covers_and_when_it_ends() {
+        let describe = |json: &str| {
+            serde_json::from_str::<Dismissal>(json).unwrap().describe(|text| format!("<{text}>"), |ms| ms.to_string())
+        };
+        assert_eq!(describe("{}"), "Dismissed until it is over.");
+        assert_eq!(describe(r#"{"for_good": true, "by": "ann"}"#), "Dismissed by <ann> until it is restored.");
+        assert_eq!(
+            describe(r#"{"service": "shop", "environment": "staging", "until_ms": 5, "reason": "test"}"#),
+            "The service <shop> is dismissed in the environment <staging> until 5: <test>"
+        );
+    }
 
     #[test]
     fn names_stay_text_in_markdown() {
