@@ -29,13 +29,23 @@ pub struct FindingsRequest {
     pub limit: usize,
 }
 
-/// How long and why something is dismissed. Both can be empty.
+/// How long and why something is dismissed.
 #[derive(Clone, Debug, Default)]
 pub struct DismissalTerms {
-    /// A time such as `2h`.
+    /// A time such as `2h`. It can be empty.
     pub duration: String,
+    /// Whether the dismissal of a finding covers all its later episodes.
+    pub for_good: bool,
     /// The user's words.
     pub reason: String,
+}
+
+impl DismissalTerms {
+    fn into_parameters(self) -> FindingsApiParameters {
+        let Self { duration, for_good, reason } = self;
+        let for_good = if for_good { "true" } else { "" }.to_owned();
+        FindingsApiParameters { duration, for_good, reason, ..Default::default() }
+    }
 }
 
 /// The name and the value of one parameter in a URL's query string. The value is not percent-encoded.
@@ -86,21 +96,24 @@ impl Client {
     #[boxed]
     pub async fn set_finding_dismissed(&self, id: &str, terms: Option<DismissalTerms>) -> Result<Finding, CallError> {
         let route = if terms.is_some() { "findings/dismiss" } else { "findings/restore" };
-        let DismissalTerms { duration, reason } = terms.unwrap_or_default();
-        let parameters = FindingsApiParameters { id: id.to_owned(), duration, reason, ..Default::default() };
+        let parameters = FindingsApiParameters { id: id.to_owned(), ..terms.unwrap_or_default().into_parameters() };
         self.fetch_findings(Method::POST, route, parameters).await
     }
 
-    /// Dismisses all findings of a service on these `terms`. Without them, ends that dismissal.
+    /// Dismisses all findings of a service on these `terms`. Without them, ends that dismissal. An empty `environment` stands for all.
     #[boxed]
     pub async fn set_service_dismissed(
         &self,
         service: &str,
+        environment: &str,
         terms: Option<DismissalTerms>,
     ) -> Result<FindingList, CallError> {
         let route = if terms.is_some() { "findings/dismiss-service" } else { "findings/restore-service" };
-        let DismissalTerms { duration, reason } = terms.unwrap_or_default();
-        let parameters = FindingsApiParameters { service: service.to_owned(), duration, reason, ..Default::default() };
+        let parameters = FindingsApiParameters {
+            service: service.to_owned(),
+            environment: environment.to_owned(),
+            ..terms.unwrap_or_default().into_parameters()
+        };
         self.fetch_findings(Method::POST, route, parameters).await
     }
 

@@ -104,6 +104,17 @@ pub fn parse_duration_ms(text: &str) -> Option<i64> {
     parse_span(text).map(to_milliseconds)
 }
 
+/// Parses how long something is to last from now on, such as a dismissal, into milliseconds. Returns the advice for the user if the text is
+/// not such a duration, or has several readings.
+pub fn parse_future_duration_ms(text: &str) -> Result<i64, &'static str> {
+    let mut units = text.split(|char: char| !char.is_alphabetic());
+    if units.any(|unit| unit == "M") {
+        return Err("M can mean minutes or months: write m for minutes, or mo for months");
+    }
+    let length_ms = parse_duration_ms(text).filter(|length_ms| *length_ms > 0 && !text.contains("ago"));
+    length_ms.ok_or("write a time such as 30m, 2h or 7d")
+}
+
 /// Goes back by `span_ms`. A span of whole days keeps the time of day in `zone`, even across a daylight saving change.
 pub fn go_back(unix_ms: i64, span_ms: i64, zone: &TimeZone) -> i64 {
     let go_back_in_calendar = || {
@@ -172,11 +183,18 @@ fn parse_distance_from_now(text: &str) -> Option<i128> {
 fn parse_span(text: &str) -> Option<i128> {
     let mut rest = text.trim().strip_suffix("ago").unwrap_or(text).trim();
     let mut sum = None;
+    let mut has_shorter_unit = false;
     while !rest.is_empty() {
         let (number, after) = rest.split_at(rest.find(|char: char| !char.is_ascii_digit() && char != '.')?);
         let after = after.trim_start();
         let (unit, after) = after.split_at(after.find(|char: char| !char.is_alphabetic()).unwrap_or(after.len()));
-        sum = Some(sum.unwrap_or(0) + i128::from(multiply_decimal_floor(number, unit_ns(unit)?)?));
+        // The writer of `1H30M` does not mean months.
+        if unit == "M" && has_shorter_unit {
+            return None;
+        }
+        let length_ns = unit_ns(unit)?;
+        has_shorter_unit |= length_ns < unit_ns("M")?;
+        sum = Some(sum.unwrap_or(0) + i128::from(multiply_decimal_floor(number, length_ns)?));
         rest = after.trim_start();
     }
     sum

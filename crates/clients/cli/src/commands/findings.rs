@@ -1,17 +1,19 @@
 //! `flamelake findings`: lists the problems that the server has detected, dismisses them, has a time range analysed again, or tests
 //! the receivers.
 
-use anyhow::{bail, ensure};
+use anyhow::bail;
 use clap::builder::PossibleValuesParser;
 use clap::{ArgGroup, Args};
 use flamelake_client::Client;
 use flamelake_client::findings::{DismissalTerms, FINDINGS_MAX, FindingsRequest};
 use flamelake_detection::finding::{FindingKind, FindingList};
 use flamelake_runtime::clock::SystemClock;
+use flamelake_wire::moment::parse_future_duration_ms;
 
 use crate::arguments::rows;
 use crate::exit::ErrorWithExitCode;
-use crate::output::findings::{describe_dismissal, finding, finding_rows, receiver_answers, receiver_rows};
+use crate::output::findings::{describe_dismissal, finding, finding_rows};
+use crate::output::receivers::report_test;
 use crate::output::rows::CliOutputFormat;
 use crate::output::terminal::{Screen, print_drawn, print_to_stdout};
 use crate::target::Target;
@@ -25,10 +27,12 @@ const ROWS: usize = 30;
   flamelake findings
   flamelake findings shop --all
   flamelake findings --refresh 5d      judge five days of imported profiles first
-  flamelake findings --dismiss-service shop --for 2h --reason maintenance
+  flamelake findings --dismiss ID --for-good --reason 'nightly job'
+  flamelake findings --dismiss-service shop --environment staging --for 2h
   flamelake findings --test-receivers")]
 #[command(group = ArgGroup::new("action").conflicts_with_all(["service", "kind", "all", "refresh"]))]
 #[command(group = ArgGroup::new("dismissal").args(["dismiss", "dismiss_service"]))]
+#[command(group = ArgGroup::new("whole_service").args(["dismiss_service", "restore_service"]))]
 pub(crate) struct Findings {
     /// List only the findings of this service.
     service: Option<String>,
@@ -44,7 +48,7 @@ pub(crate) struct Findings {
     /// Before listing, analyse the profiles since this time again, such as 5d or yesterday.
     #[arg(long, value_name = "FROM", allow_hyphen_values = true)]
     refresh: Option<String>,
-    /// Hide the finding with this ID. The ID is the parameter `finding` in the finding's link.
+    /// Hide the finding with this ID or link.
     #[arg(long, value_name = "ID", group = "action")]
     dismiss: Option<String>,
     /// Show a dismissed finding again.
@@ -56,9 +60,17 @@ pub(crate) struct Findings {
     /// End the dismissal of this service.
     #[arg(long, value_name = "SERVICE", group = "action")]
     restore_service: Option<String>,
-    /// How long the dismissal lasts, such as 2h or 7d. Default: until you restore it.
-    #[arg(long = "for", value_name = "DURATION", requires = "dismissal")]
+    /// Dismiss or restore the service only in this environment, such as a namespace or a cluster.
+    #[arg(long, value_name = "NAME", requires = "whole_service", value_parser = parse_environment)]
+    #[arg(conflicts_with_all = ["dismiss", "restore"])]
+    environment: Option<String>,
+    /// How long the dismissal lasts, such as 30m, 2h or 7d, even if the problem ends and returns. Default: until the finding is over, or for
+    /// a service until you restore it.
+    #[arg(long = "for", value_name = "DURATION", requires = "dismissal", value_parser = parse_duration)]
     duration: Option<String>,
+    /// Also hide the finding whenever the problem returns, until you restore it.
+    #[arg(long, requires = "dismissal", conflicts_with = "duration")]
+    for_good: bool,
     /// Why you dismiss it. The reason is stored with the findings.
     #[arg(long, value_name = "TEXT", requires = "dismissal")]
     reason: Option<String>,
@@ -76,17 +88,30 @@ pub(crate) struct Findings {
     target: Target,
 }
 
+/// An empty text is probably a variable that was not set. It would not reach the server, so the dismissal would have no end.
+fn parse_duration(text: &str) -> Result<String, &'static str> {
+    parse_future_duration_ms(text).map(|_| text.to_owned())
+}
+
+fn parse_environment(text: &str) -> Result<String, &'static str> {
+    match text.trim() {
+        "" => Err("name an environment, or leave the option out for all environments"),
+        name => Ok(name.to_owned()),
+    }
+}
+
 impl Findings {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
         let client = self.target.client()?;
         if self.test_receivers {
-            return self.test_receivers(&client).await;
+            return report_test(&client.test_receivers().await?, self.output);
         }
         let id = self.dismiss.as_ref().or(self.restore.as_ref());
         let service = self.dismiss_service.as_ref().or(self.restore_service.as_ref());
+        let environment = self.environment.as_deref().unwrap_or_default();
         let list = match (id, service) {
             (Some(id), _) => self.change_finding(&client, id).await?,
-            (_, Some(service)) => client.set_service_dismissed(service, self.to_terms()).await?,
+            (_, Some(service)) => client.set_service_dismissed(service, environment, self.to_terms()).await?,
             (None, None) => self.list(&client).await?,
         };
         match self.output {
@@ -106,6 +131,7 @@ impl Findings {
     fn to_terms(&self) -> Option<DismissalTerms> {
         self.dismiss.as_ref().or(self.dismiss_service.as_ref()).map(|_| DismissalTerms {
             duration: self.duration.clone().unwrap_or_default(),
+            for_good: self.for_good,
             reason: self.reason.clone().unwrap_or_default(),
         })
     }
@@ -116,18 +142,6 @@ impl Findings {
         // Dismissing or restoring a finding does not return the resource prices on which its cost estimate is based. Request the
         // service's list of findings to get them.
         Ok(FindingList { findings: vec![changed], total: 1, ..client.list_findings(&request).await? })
-    }
-
-    async fn test_receivers(&self, client: &Client) -> anyhow::Result<()> {
-        let test = client.test_receivers().await?;
-        match self.output {
-            CliOutputFormat::Table => print_drawn(&receiver_answers(&test, &Screen::for_stdout()))?,
-            CliOutputFormat::Json => print_to_stdout(&(serde_json::to_string_pretty(&test)? + "\n"))?,
-            CliOutputFormat::Csv => print_to_stdout(&receiver_rows(&test).text(self.output).unwrap_or_default())?,
-        }
-        let failed = test.receivers.iter().filter(|receiver| !receiver.is_accepted).count();
-        ensure!(failed == 0, "{failed} of {} receivers did not accept the test message", test.receivers.len());
-        Ok(())
     }
 
     async fn list(&self, client: &Client) -> anyhow::Result<FindingList> {
@@ -154,11 +168,11 @@ impl Findings {
         parts.extend(list.dismissals.iter().map(|dismissal| screen.paragraph(&describe_dismissal(dismissal, zone), 0)));
         parts.extend(list.notes.iter().map(|note| screen.paragraph(&note.text, 0)));
         let recency = list.checked.describe_recency(|ms| zone.show_minute(ms));
-        let last = match list.findings.is_empty() {
-            true if self.all => ["No findings.", &list.checked.summary],
-            true => ["No open findings.", &list.checked.summary],
-            false if list.findings.iter().any(|one| one.cost_per_year.is_some()) => [&list.price_note, ""],
-            false => ["", ""],
+        let last = match list.describe_emptiness(self.all) {
+            Some(_) if self.dismiss_service.is_some() => ["", ""],
+            Some(emptiness) => [emptiness, &list.checked.summary],
+            None if list.findings.iter().any(|one| one.cost_per_year.is_some()) => [&list.price_note, ""],
+            None => ["", ""],
         };
         let sentences: Vec<&str> = last.into_iter().chain([recency.as_str()]).filter(|text| !text.is_empty()).collect();
         parts.extend((!sentences.is_empty()).then(|| screen.paragraph(&sentences.join(" "), 0)));

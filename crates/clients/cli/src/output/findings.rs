@@ -1,7 +1,6 @@
 //! Formats findings and releases for the terminal. All sentences come from the server.
 
 use flamelake_detection::finding::{Dismissal, Ending, Finding, FindingState, Release, ReleaseVerdict};
-use flamelake_wire::receivers::{ReceiverAnswer, ReceiverTest};
 use serde_json::json;
 
 use super::rows::Rows;
@@ -32,33 +31,8 @@ pub(crate) fn finding(finding: &Finding, link: &str, zone: Zone, screen: &Screen
     format!("{out}{:INDENT$}{link}\n", "")
 }
 
-/// Says who has dismissed a finding or a service, for how long and why.
 pub(crate) fn describe_dismissal(dismissal: &Dismissal, zone: Zone) -> String {
-    let Dismissal { service, tenant, until_ms, reason, by, .. } = dismissal;
-    let start = match service {
-        Some(service) => format!("The service {} is dismissed", with_tenant(tenant, service)),
-        None => "Dismissed".to_owned(),
-    };
-    let person = if by.is_empty() { String::new() } else { format!(" by {by}") };
-    let end = until_ms.map_or_else(|| "it is restored".to_owned(), |until_ms| zone.show_minute(until_ms));
-    format!("{start}{person} until {end}{}{reason}", if reason.is_empty() { "." } else { ": " })
-}
-
-/// Draws what the receivers have answered to a test message.
-pub(crate) fn receiver_answers(test: &ReceiverTest, screen: &Screen) -> String {
-    let draw = |ReceiverAnswer { receiver, is_accepted, answer }: &ReceiverAnswer| {
-        screen.paragraph(&format!("{receiver}: {} ({answer})", if *is_accepted { "accepted" } else { "failed" }), 0)
-    };
-    test.receivers.iter().map(draw).collect()
-}
-
-/// Returns these answers as rows for CSV.
-pub(crate) fn receiver_rows(test: &ReceiverTest) -> Rows {
-    let mut rows = Rows::new(&["receiver", "is_accepted", "answer"]);
-    for ReceiverAnswer { receiver, is_accepted, answer } in &test.receivers {
-        rows.push(vec![json!(receiver), json!(is_accepted), json!(answer)]);
-    }
-    rows
+    dismissal.describe(str::to_owned, |ms| zone.show_minute(ms))
 }
 
 /// The server names the tenant only in a list of several tenants.

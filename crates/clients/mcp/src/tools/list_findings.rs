@@ -2,7 +2,7 @@
 //! automatically.
 
 use flamelake_client::findings::FindingsRequest;
-use flamelake_detection::finding::{Finding, SelectorWithTimeRange};
+use flamelake_detection::finding::{Dismissal, Finding, SelectorWithTimeRange};
 use flamelake_model::label_name::TENANT_ID;
 use flamelake_model::selector::Selector;
 use flamelake_readings::reading::QueryResultCaveat;
@@ -20,6 +20,8 @@ use crate::times::{show, show_range};
 
 /// Maximum number of findings to request. More would not fit into the largest allowed answer.
 const FINDINGS_MAX: usize = 200;
+/// Maximum number of dismissed services that are named, so that the findings keep their room.
+const DISMISSALS_MAX: usize = 5;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default)]
@@ -50,10 +52,16 @@ impl ToolCall for ListFindings {
             .await?;
         let mut page = Page::new(self.max_bytes, Link::view("services").to_url(&context.site));
         let which = if self.all { "findings" } else { "open findings" };
-        page.line(&match list.total {
-            0 => format!("No {which}."),
-            total => format!("The {which} ({total}), the most urgent first:"),
-        });
+        if list.total > 0 {
+            page.line(&format!("The {which} ({}), the most urgent first:", list.total));
+        } else if let Some(emptiness) = list.describe_emptiness(self.all) {
+            page.line(emptiness);
+        }
+        let to_note = |dismissal: &Dismissal| QueryResultCaveat::new("dismissed", describe_dismissal(dismissal));
+        page.notes(&list.dismissals.iter().take(DISMISSALS_MAX).map(to_note).collect::<Vec<_>>());
+        let unnamed = list.dismissals.len().saturating_sub(DISMISSALS_MAX);
+        page.left_out("dismissals", unnamed, "more services are dismissed.");
+        page.notes(&list.notes);
         let checked = format!("{} {}", list.checked.summary, list.checked.describe_recency(show));
         page.notes(&[QueryResultCaveat::new("checked", checked.trim_end())]);
         if list.findings.iter().any(|finding| finding.cost_per_year.is_some()) {
@@ -65,6 +73,11 @@ impl ToolCall for ListFindings {
         page.left_out("findings", list.total.saturating_sub(shown), advice);
         Ok(page.finish(None))
     }
+}
+
+/// The result still has to be escaped.
+fn describe_dismissal(dismissal: &Dismissal) -> String {
+    dismissal.describe(|text| format!("{text:?}"), show)
 }
 
 pub(super) fn row(finding: &Finding, site: &McpToolSettings) -> Row {
@@ -83,6 +96,8 @@ pub(super) fn row(finding: &Finding, site: &McpToolSettings) -> Row {
         format!("{first} ({}, {}{cost})", kind.name(), state_name.as_str().unwrap_or_default()),
         quote(&finding.summary),
     ];
+    let dismissal = finding.dismissal.as_ref().map(|dismissal| escape(&describe_dismissal(dismissal)));
+    lines.extend(dismissal.clone());
     lines.extend((!evidence.stacks.is_empty()).then(|| format!("stacks: {}", quote(&evidence.stacks))));
     lines.extend((!evidence.basis.is_empty()).then(|| format!("basis: {}", escape(&evidence.basis))));
     lines.extend((!finding.remedy.is_empty()).then(|| format!("remedy: {}", escape(&finding.remedy))));
@@ -104,6 +119,13 @@ pub(super) fn row(finding: &Finding, site: &McpToolSettings) -> Row {
     });
     if let Some(resolved_ms) = finding.resolved_ms {
         json["resolved"] = show(resolved_ms).into();
+    }
+    if !finding.environment.is_empty() {
+        let labels = finding.environment.iter().map(|(name, value)| (escape(name), json!(escape(value))));
+        json["environment"] = Value::Object(labels.collect());
+    }
+    if let Some(dismissal) = dismissal {
+        json["dismissal"] = dismissal.into();
     }
     if let Some(harm) = finding.harm {
         json["harm"] = harm.name().into();

@@ -257,3 +257,15 @@ proptest::proptest! {
         proptest::prop_assert_eq!(parse_typed_time(&text, NOW, &local), Ok(seconds * 1000), "{}", text);
     }
 }
+
+#[test]
+fn a_duration_that_begins_now_has_one_reading() {
+    for (text, minutes) in [("1h30m", 90), (" 2H ", 120), ("90 Min", 90), ("1.5 hours", 90), ("1mo", 43_200)] {
+        assert_eq!(parse_future_duration_ms(text), Ok(minutes * 60_000), "{text}");
+    }
+    for text in ["1H30M", "30M", "", " ", "90", "0s", "-2h", "2h ago", "2h30", "1,5h", "forever"] {
+        assert!(parse_future_duration_ms(text).is_err(), "{text}");
+    }
+    assert_eq!(parse_duration_ms("1H30M"), None);
+    assert_eq!(parse_duration_ms("1y2M"), Some(425 * 86_400_000));
+}

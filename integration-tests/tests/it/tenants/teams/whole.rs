@@ -14,7 +14,7 @@ const PLATFORM: (&str, &str, &str) = ("platform", "~ns-*", "query,write-settings
 const MINUTE_NS: i64 = 60_000_000_000;
 const DAY_NS: i64 = 24 * 60 * MINUTE_NS;
 
-async fn call_tool(client: &Client, name: &str) -> anyhow::Result<String> {
+pub(super) async fn call_tool(client: &Client, name: &str) -> anyhow::Result<String> {
     let call = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": name, "arguments": {}}});
     let request = client.request(reqwest::Method::POST, "/mcp").header("content-type", "application/json");
     let response =
