@@ -188,6 +188,8 @@ def expect_told_once(what: str, fleet: Fleet, chat: Chat, services: list[str]) -
     chat.await_receipts()
     counts = chat.count_lines(services)
     expect(what, set(counts) == {1} and fleet.list_troubled() == services, f"{len(services)} services in {len(chat.messages)} messages, {counts}")
+    summaries = [it["summary"] for it in fleet.list_findings()["findings"] if it["kind"] == "incident"]
+    expect("their sentences are written from stored figures", all("minutes so far" in it for it in summaries), summaries[0])
 
 
 def share_and_kill(cluster: SimulatedCluster, chat: Chat) -> None:

@@ -17,6 +17,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+import urllib.parse
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -124,6 +125,19 @@ def find_mount_path(pod: Any, secret: Any) -> str:
     return next(each["mountPath"] for each in pod["containers"][0]["volumeMounts"] if each["name"] == volume)
 
 
+def check_kube_prometheus(objects: list[Any], target: str) -> None:
+    """The page's policy must admit the pods that send findings, at the port of the page's replicas."""
+    templates = [each["spec"]["template"] for each in objects if each["kind"] in ("Deployment", "StatefulSet")]
+    labels = next(each["metadata"]["labels"] for each in templates if each["spec"] == find_pod(objects, target))
+    [rule] = yaml.safe_load(read_block("kube-prometheus", "yaml,policy"))["spec"]["ingress"]
+    assert rule["from"][0]["podSelector"]["matchLabels"].items() <= labels.items(), labels
+    [pager] = yaml.safe_load(read_block("kube-prometheus", "yaml,replicas"))
+    assert [urllib.parse.urlsplit(url).port for url in pager["url"].split()] == [rule["ports"][0]["port"]] * 3, pager
+    pathlib.Path("replicas.yaml").write_text(json.dumps({"limits": {"findings_receivers": [pager]}}))
+    report = run("flamelake --config.check --config.file=replicas.yaml 2>&1")
+    assert "pager" not in report, report
+
+
 def start_chart() -> contextlib.AbstractContextManager[None]:
     pathlib.Path("helm").symlink_to(exercised.ROOT / "helm")
     run(RENDER_ONLY + read_block("The Helm chart"))
@@ -131,7 +145,9 @@ def start_chart() -> contextlib.AbstractContextManager[None]:
     objects = read_objects("single.yaml")
     pod = find_pod(objects, "all")
     mount_path = find_mount_path(pod, secret)
+    check_kube_prometheus(objects, "all")
     # In a cluster, the queriers send the findings.
+    check_kube_prometheus(read_objects("cluster.yaml"), "querier")
     assert find_mount_path(find_pod(read_objects("cluster.yaml"), "querier"), secret) == mount_path
 
     def localise(text: str) -> str:

@@ -3,6 +3,7 @@
 //!
 //! This module does not define any paths. The server supplies a function that returns the required access for each path.
 
+mod refused_push;
 mod scope;
 
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use flamelake_runtime::metrics::Metric as _;
 use http::{HeaderMap, HeaderValue, Request, header};
 use prometheus::{IntCounterVec, Registry};
 
+pub use self::refused_push::RefusedPushListener;
 use self::scope::{
     check_has_tenants, check_operator_scope, check_scope, check_single_tenant, describe_choices, find_own_tenants,
     name_caller, refuse_ignored_tenant, tenant_header, to_header,
@@ -21,9 +23,9 @@ use crate::session::SESSION_PREFIX;
 use crate::tenant::{has_conflicting_tenant_headers, unauthenticated};
 use crate::tokens::{Identity, IdentitySource, looks_like_token, to_fingerprint, to_token_id};
 use crate::{
-    AccessAttempt, AccessRight, ExpiringCookieCipher, PushPermit, StoredToken, TENANT_HEADER, TenancyMode,
-    TenantAndTokenDirectory, TenantList, TenantRemovalDetector, TenantScope, TokenCreatorKind, TokensFile,
-    VisibleTenants, credentials, hash_token, possible_tokens_in_tenant_header,
+    AccessAttempt, AccessRight, ExpiringCookieCipher, StoredToken, TENANT_HEADER, TenancyMode, TenantAndTokenDirectory,
+    TenantList, TenantPermit, TenantRemovalDetector, TenantScope, TokenCreatorKind, TokensFile, VisibleTenants,
+    credentials, hash_token, possible_tokens_in_tenant_header,
 };
 
 /// The credentials that a path requires.
@@ -69,6 +71,7 @@ pub struct AccessGuard {
     sign_on: Option<Arc<ExpiringCookieCipher>>,
     gate: Option<Arc<dyn TenantAndTokenDirectory>>,
     tenant_list: Option<Arc<dyn TenantList>>,
+    refused_pushes: Option<Arc<dyn RefusedPushListener>>,
 }
 
 /// Information about a request that only the listening port can provide, such as its route and its origin.
@@ -100,8 +103,8 @@ pub struct AuthorisedAccess {
     pub own_tenants: Option<Vec<TenantId>>,
     /// Detects whether one of the request's tenants is removed while the request runs. The request is then stopped.
     pub lives: TenantRemovalDetector,
-    /// For a push with multi-tenancy, the further tenants that its labels may choose.
-    pub push_permit: Option<PushPermit>,
+    /// For a write with multi-tenancy, the further tenants that its labels may choose.
+    pub tenant_permit: Option<TenantPermit>,
     /// The pattern that was expanded to `tenants`, if there is one.
     pub pattern: Option<HeaderValue>,
     /// The error to return if the route requires a tenant. It is set if the credentials are valid, but the request has no tenant.
@@ -193,7 +196,17 @@ impl AccessGuard {
             &["reason"],
         )
         .exported_to(registry);
-        Self { tokens, access, operators, is_admin_port: false, refused, sign_on: None, gate: None, tenant_list: None }
+        Self {
+            tokens,
+            access,
+            operators,
+            is_admin_port: false,
+            refused,
+            sign_on: None,
+            gate: None,
+            tenant_list: None,
+            refused_pushes: None,
+        }
     }
 
     /// Also accepts the sessions of signed-in users, which `session_cipher` decrypts. `None` means that single sign-on is disabled.
@@ -252,6 +265,9 @@ impl AccessGuard {
             Some(_) => self.admit_by_token(tenancy, required, request.headers()),
             None => self.admit_without_token(tenancy, required, request.headers(), transport),
         };
+        if let (Err(error), RequiredAccess::Needs(AccessRight::Push)) = (&admitted, required) {
+            self.report_refused_push(tenancy, request.headers(), error);
+        }
         let admitted = match tenancy {
             TenancyMode::Single => {
                 admitted.and_then(|caller| refuse_ignored_tenant(required, request).map(|()| caller))
@@ -291,8 +307,12 @@ impl AccessGuard {
             }
         };
         let lives = self.gate.as_ref().map(|gate| TenantRemovalDetector::new(gate, served)).unwrap_or_default();
-        let is_push = tenancy == TenancyMode::Multi && required == RequiredAccess::Needs(AccessRight::Push);
-        let push_permit = is_push.then(|| self.permit_push(token.as_ref(), transport)).flatten();
+        let tenant_permit = match (tenancy, required) {
+            (TenancyMode::Multi, RequiredAccess::Needs(right @ (AccessRight::Push | AccessRight::WriteSettings))) => {
+                self.permit_tenants(right, token.as_ref(), transport)
+            }
+            _ => None,
+        };
         let without_tenant = token.as_ref().filter(|_| tenancy == TenancyMode::Multi && tenants.is_none());
         let missing_tenant_error =
             without_tenant.map(|token| ask_for_one_tenant(&describe_choices(&token.grant.tenants)));
@@ -304,17 +324,23 @@ impl AccessGuard {
             visible_tenants,
             own_tenants,
             lives,
-            push_permit,
+            tenant_permit,
             pattern: None,
             missing_tenant_error,
             open,
         })
     }
 
-    fn permit_push(&self, token: Option<&Identity>, transport: &impl RequestTransportInfo) -> Option<PushPermit> {
+    fn permit_tenants(
+        &self,
+        right: AccessRight,
+        token: Option<&Identity>,
+        transport: &impl RequestTransportInfo,
+    ) -> Option<TenantPermit> {
         let scope = token.map_or(TenantScope::All, |identity| identity.grant.tenants.clone());
         let token_name = token.map(|identity| Arc::clone(&identity.name));
-        Some(PushPermit {
+        Some(TenantPermit {
+            right,
             scope,
             token_name,
             address: transport.address(),
@@ -431,7 +457,7 @@ impl AccessGuard {
     /// among the tokens that the admin API has stored, including revoked and expired ones.
     fn find_former_name(&self, token: &[u8]) -> Option<Arc<str>> {
         let file = self.tokens.as_ref()?;
-        let in_file = file.find(token).map(|identity| identity.name).or_else(|| file.find_deleted(token));
+        let in_file = file.find(token).map(|identity| identity.name).or_else(|| Some(file.find_deleted(token)?.name));
         in_file.or_else(|| Some(self.find_stored(token)?.name))
     }
 
@@ -442,7 +468,7 @@ impl AccessGuard {
     /// Looks up a token among those stored by the admin API and those in the file. If both have it, the stored token takes precedence, so
     /// that a revoked token stays revoked.
     fn find_token(&self, file: &TokensFile, token: &[u8]) -> Option<Result<Identity, StatusError>> {
-        let Some(StoredToken { name, grant, author }) = self.find_stored(token) else {
+        let Some(StoredToken { name, grant, author, .. }) = self.find_stored(token) else {
             return file.find(token).map(Ok);
         };
         // Prefer the entry in the tokens file if the tokens of the admin API cannot be read. Also prefer it if the stored token was created

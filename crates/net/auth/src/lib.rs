@@ -14,7 +14,7 @@ mod tokens;
 mod group_patterns;
 mod gate;
 mod open_tenants;
-mod push_permit;
+mod tenant_permit;
 mod guard;
 mod config;
 mod sign_on;
@@ -26,13 +26,15 @@ pub use gate::{
     AccessAttempt, StoredToken, TenantAndTokenDirectory, TenantList, TenantRemovalDetector, TokenCreatorKind,
     possible_tokens_in_tenant_header,
 };
-pub use guard::{AccessGuard, AuthorisedAccess, RequestTransportInfo, RequiredAccess, TokenlessAdminAccess};
+pub use guard::{
+    AccessGuard, AuthorisedAccess, RefusedPushListener, RequestTransportInfo, RequiredAccess, TokenlessAdminAccess,
+};
 pub use pkce::{pkce_challenge, random_url_safe_text};
-pub use push_permit::PushPermit;
 pub use rights::{AccessRight, AccessRights, TenantScope, TokenGrant};
 pub use session::{ExpiringCookieCipher, SignedInUser};
 pub use sign_on::{CallbackParams, LoginParams, SingleSignOnService};
 pub use tenant::{RequestTenants, TENANT_HEADER, TENANT_PATTERN_HEADER, TenancyMode};
+pub use tenant_permit::TenantPermit;
 pub use tokens::{
     NewToken, TokensFile, TokensFileEntry, TokensFileError, generate_datadog_token, generate_token, hash_token,
     to_fingerprint, to_token_id,

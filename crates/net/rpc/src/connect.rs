@@ -158,7 +158,7 @@ impl Methods {
         let diagnostics = headers.get(DIAGNOSTICS_HEADER);
         Ok(RequestContext {
             tenants,
-            push_permit: context.extensions().get().cloned(),
+            tenant_permit: context.extensions().get().cloned(),
             deadline,
             utf8_label_names: capabilities.utf8_label_names,
             collect_diagnostics: diagnostics.is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"true")),

@@ -3,7 +3,7 @@
 use http::HeaderMap;
 use tokio::time::Instant;
 
-use crate::{PushPermit, RequestTenants};
+use crate::{RequestTenants, TenantPermit};
 
 /// The metadata of a request.
 #[derive(Clone, Debug)]
@@ -11,7 +11,7 @@ pub struct RequestContext {
     /// The tenants whose data the request is about.
     pub tenants: RequestTenants,
     /// For a push, the further tenants that its labels may choose.
-    pub push_permit: Option<PushPermit>,
+    pub tenant_permit: Option<TenantPermit>,
     /// All request headers.
     pub headers: HeaderMap,
     /// When the client stops waiting, at which point the handler's future is dropped. `None` if there is no deadline.

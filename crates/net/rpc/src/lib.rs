@@ -7,6 +7,7 @@ pub mod code;
 mod accept;
 mod host;
 mod caller;
+mod query_caller;
 mod context;
 mod request_memory;
 pub mod metered;
@@ -46,13 +47,15 @@ pub use caller::CallerAddress;
 pub use config::ServerConfig;
 pub use context::{RequestContext, ResponseWithHeaders};
 pub use flamelake_auth::{
-    PushPermit, RequestTenants, TENANT_HEADER, TENANT_PATTERN_HEADER, TenancyMode, TenantRemovalDetector,
+    RefusedPushListener, RequestTenants, TENANT_HEADER, TENANT_PATTERN_HEADER, TenancyMode, TenantPermit,
+    TenantRemovalDetector,
 };
 pub use guard::{AdminCaller, CallerName, ManageableTenants};
 pub use health::ServiceHealth;
 pub use host::AllowedHosts;
 pub use http_error::HttpError;
 pub use metrics::ServerMetrics;
+pub use query_caller::{QUERY_CALLER_HEADER, read_query_caller};
 pub use request_memory::{RequestMemoryAccount, RequestMemoryPool};
 pub use request_path::PathPrefix;
 pub use route_limits::{RouteKind, RouteLimits};

@@ -102,7 +102,7 @@ pub fn decode_within_memory_limit<M: prost::Message + Default>(
 ///
 /// # Errors
 /// Fails with `resource_exhausted` or `unavailable` if it would need too much memory.
-pub(crate) fn reserve_memory_for_json(
+pub fn reserve_memory_for_json(
     body: &[u8],
     memory: &RequestMemoryAccount,
     bytes_per_value: usize,

@@ -37,7 +37,7 @@ pub fn register_push_methods(router: RpcRouter, distributor: Arc<Distributor>, b
                 if series.is_empty() {
                     return Err(StatusError::from_error_with_code(&PushError::NoProfiles));
                 }
-                let sender = Sender { tenant, permit: context.push_permit.as_ref() };
+                let sender = Sender { tenant, permit: context.tenant_permit.as_ref() };
                 let request = distributor.split(sender, &OuterLabels::OfSeries, series, Vec::new()).await;
                 distributor
                     .push_parts(request)
@@ -93,7 +93,7 @@ async fn export(
         distributor.metrics.record_discarded(tenant, report);
     }
     let request = distributor
-        .split(Sender { tenant, permit: context.push_permit.as_ref() }, &OuterLabels::OfSeries, series, idle)
+        .split(Sender { tenant, permit: context.tenant_permit.as_ref() }, &OuterLabels::OfSeries, series, idle)
         .await;
     let (refused, cause) = distributor.push_parts(request).await?.into_partial_result()?.unzip();
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use flamelake_config::Limits;
 use flamelake_model::{ErrorCode, StatusError, TenantId, label_name};
-use flamelake_rpc::{PushPermit, RpcError, TenantRemovalDetector};
+use flamelake_rpc::{RpcError, TenantPermit, TenantRemovalDetector};
 use futures::future::join_all;
 
 use crate::error::{DiscardReason, PushError};
@@ -25,7 +25,7 @@ use crate::{Distributor, IncomingSeries};
 pub(crate) struct Sender<'a> {
     pub(crate) tenant: &'a TenantId,
     /// `None` if the request must not be split.
-    pub(crate) permit: Option<&'a PushPermit>,
+    pub(crate) permit: Option<&'a TenantPermit>,
 }
 
 /// A tenant that may receive profiles of a request.

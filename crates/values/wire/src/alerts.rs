@@ -38,21 +38,21 @@ pub struct AlertReceipt {
     pub left_out: usize,
 }
 
+impl std::ops::AddAssign for AlertReceipt {
+    fn add_assign(&mut self, other: Self) {
+        self.accepted += other.accepted;
+        self.known += other.known;
+        self.passed_over += other.passed_over;
+        self.left_out += other.left_out;
+    }
+}
+
 /// The query parameters of `GET /api/v1/findings/explanation`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ExplanationParameters {
     /// The labels of an alert, such as `namespace=shop,pod=cart-0`.
     pub labels: String,
-}
-
-/// What the profiles show at present of the service that an alert is about.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct AlertExplanation {
-    /// The service. Empty if the labels fit none.
-    pub service: String,
-    /// One sentence of plain text.
-    pub text: String,
-    /// The id of the finding that coincides with the alert. It can be empty.
-    pub finding: String,
+    /// When the alert fired. Default: now.
+    pub since: String,
 }

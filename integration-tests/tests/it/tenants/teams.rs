@@ -7,6 +7,8 @@ mod whole;
 mod added_up;
 mod changes;
 mod kills;
+mod alerts;
+mod dismissals;
 
 use std::collections::BTreeMap;
 
