@@ -17,6 +17,8 @@ use parking_lot::Mutex;
 use tonic::{Request, Response, Status};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// A single member may have to write to the bucket before it answers.
+const MEMBER_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const ANSWER_BYTES_MAX: usize = 128 << 20;
 
 /// Sends broadcast requests to the members of the ring, and handles such requests from other members.
@@ -50,6 +52,16 @@ impl ClusterRequestBroadcaster {
         InquiryServiceServer::from_arc(self)
     }
 
+    /// Sends a JSON request to one other member, and returns its response.
+    pub async fn ask_member(
+        &self,
+        member: &ClusterMemberRecord,
+        topic: ClusterBroadcastTopic,
+        request: Vec<u8>,
+    ) -> Result<Vec<u8>, StatusError> {
+        self.call(member, topic, request, MEMBER_CALL_TIMEOUT).await
+    }
+
     async fn answer(&self, topic: u32, request: &[u8]) -> Option<Result<Vec<u8>, StatusError>> {
         let respondent = self.respondents.lock().get(&topic)?.upgrade()?;
         Some(respondent.answer(request).await)
@@ -60,11 +72,12 @@ impl ClusterRequestBroadcaster {
         member: &ClusterMemberRecord,
         topic: ClusterBroadcastTopic,
         request: Vec<u8>,
+        timeout: Duration,
     ) -> Result<Vec<u8>, StatusError> {
         let mut client =
             InquiryServiceClient::new(self.peers.channel(&member.address)?).max_decoding_message_size(ANSWER_BYTES_MAX);
         let answer = client
-            .ask(peer::build_peer_request(v1::AskRequest { topic: topic as u32, json: request.into() }, CALL_TIMEOUT))
+            .ask(peer::build_peer_request(v1::AskRequest { topic: topic as u32, json: request.into() }, timeout))
             .await;
         Ok(answer.map_err(|status| peer::error_from_peer_status(member.id.as_str(), &status))?.into_inner().json.into())
     }
@@ -81,7 +94,7 @@ impl ClusterBroadcaster for ClusterRequestBroadcaster {
             ClusterBroadcastTopic::Admin => None,
             ClusterBroadcastTopic::Pushes => Some(ClusterRole::Distributor),
             ClusterBroadcastTopic::StoredBytes => Some(ClusterRole::Compactor),
-            ClusterBroadcastTopic::Checks => Some(ClusterRole::Querier),
+            ClusterBroadcastTopic::Checks | ClusterBroadcastTopic::Queries => Some(ClusterRole::Querier),
         };
         let snapshot = self.ring.snapshot();
         let mut others: Vec<_> =
@@ -94,7 +107,7 @@ impl ClusterBroadcaster for ClusterRequestBroadcaster {
                 |id| snapshot.get(id).is_some_and(|seen| seen.relieved_roles.contains(&ClusterRole::Querier));
             others.retain(|member| !is_relieved(&member.id));
         }
-        let calls = join_all(others.iter().map(|member| self.call(member, topic, request.clone())));
+        let calls = join_all(others.iter().map(|member| self.call(member, topic, request.clone(), CALL_TIMEOUT)));
         let (own, answers) = futures::join!(self.answer(topic as u32, &request), calls);
         others
             .iter()

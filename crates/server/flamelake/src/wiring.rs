@@ -6,6 +6,7 @@ mod removed_tenants;
 mod ingester;
 mod store_gateway;
 mod querier;
+mod findings_peers;
 mod compactor;
 mod distributor;
 mod admin;
@@ -51,8 +52,7 @@ pub(crate) struct BuiltRoles {
 /// requests.
 pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>, bucket: Bucket) -> anyhow::Result<BuiltRoles> {
     let Process { settings, roles, clock, registry, .. } = process;
-    let limits_file = Some(&settings.runtime_config_file).filter(|file| !file.is_empty()).map(Into::into);
-    let limits = Arc::new(TenantLimits::open(settings.limits.clone(), limits_file)?);
+    let limits = Arc::new(crate::tenant_keys::open_limits(settings)?);
     limit_gauges::register(&limits, registry);
     let tokens_file = Some(&settings.auth_tokens_file).filter(|file| !file.is_empty());
     let tokens = tokens_file.map(|file| TokensFile::open(file.as_ref()).map(Arc::new)).transpose()?;

@@ -17,8 +17,9 @@ mod tests;
 pub use self::config::FindingsConfig;
 pub use self::error::FindingsConfigError;
 pub use self::service::check::minute::MinuteCheck;
-pub use self::service::check::progress::CheckProgress;
 pub use self::service::keep::store::FindingStore;
+pub use self::service::peer_handler::PeerHandler;
 pub use self::service::{
-    FindingsService, FindingsServiceDeps, ListTenantsFn, ReadArrivalsFn, ShouldCheckServiceFn, ShouldCheckTenantFn,
+    FindingsPeers, FindingsService, FindingsServiceDeps, ListTenantsFn, ReadArrivalsFn, ShouldCheckServiceFn,
+    ShouldCheckTenantFn,
 };

@@ -2,14 +2,17 @@
 
 pub(crate) mod check;
 pub(crate) mod keep;
+mod answer;
 pub(crate) mod send;
 pub(crate) mod serve;
+pub(crate) mod peer_handler;
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use flamelake_api::roles::broadcast::ClusterBroadcaster;
 use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
 use flamelake_catalog::CatalogStore;
@@ -23,6 +26,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use prometheus::Registry;
 
+use self::answer::RankingSchedule;
 use self::check::minute::MinuteCheck;
 use self::check::minute_schedule::MinuteSchedule;
 use self::check::progress::CheckProgress;
@@ -31,8 +35,10 @@ use self::check::requests::Prometheus;
 use self::check::sharing::Peers;
 use self::check::tenants::TenantListing;
 use self::keep::store::FindingStore;
+use self::keep::writer::WriteQueues;
+use self::peer_handler::PeerHandler;
 use self::send::Outbox;
-use self::serve::alerts::Directories;
+use self::serve::directories::Directories;
 use crate::client::SharedClient;
 use crate::config::FindingsConfig;
 use crate::error::FindingsConfigError;
@@ -54,12 +60,28 @@ pub type ListTenantsFn = Arc<dyn Fn() -> BoxFuture<'static, BTreeSet<TenantId>> 
 /// A callback that returns what the distributors have received from a tenant.
 pub type ReadArrivalsFn = Arc<dyn Fn(TenantId) -> BoxFuture<'static, Arrivals> + Send + Sync>;
 
+/// This querier's place among the members of its cluster.
+#[async_trait]
+pub trait FindingsPeers: Send + Sync {
+    /// Returns this member's name.
+    fn own_name(&self) -> &str;
+
+    /// Sends a request to the [`PeerHandler`] of the tenant's owner. Returns `None` if no other querier owns the tenant.
+    async fn ask_owner(&self, tenant: &TenantId, request: Vec<u8>) -> Option<Result<Vec<u8>, StatusError>>;
+
+    /// Remove in 0.10.0: whether a member of release 0.8.0 is running.
+    fn has_previous_member(&self) -> bool;
+
+    /// Remove in 0.10.0: whether such a member is a querier.
+    fn has_previous_querier(&self) -> bool;
+}
+
 /// The dependencies of [`FindingsService`].
 #[derive(Clone)]
 pub struct FindingsServiceDeps {
     /// Runs the profile queries that the checks for findings need.
     pub querier: Arc<dyn ProfileQueryRunner>,
-    /// Finds the incidents.
+    /// Finds the incidents, and ranks the changes for alerts.
     pub incidents: MinuteCheck,
     /// Lists the tenants whose newest profiles are not in blocks yet. A new tenant has no folder in the bucket before that.
     pub list_unflushed_tenants: ListTenantsFn,
@@ -75,7 +97,7 @@ pub struct FindingsServiceDeps {
     pub retention_grace: Duration,
     /// Whether multi-tenancy is on.
     pub has_tenants: bool,
-    /// Decides for which tenants this process runs the rounds, and repeats the alerts.
+    /// Decides which tenants this process *owns*: it writes and sends their findings, and runs their rounds.
     pub owns: ShouldCheckTenantFn,
     /// Decides which tenants are checked at all.
     pub is_active: ShouldCheckTenantFn,
@@ -83,6 +105,8 @@ pub struct FindingsServiceDeps {
     pub owns_service: ShouldCheckServiceFn,
     /// Reaches the other queriers.
     pub members: Arc<dyn ClusterBroadcaster>,
+    /// Reaches the owner of a tenant.
+    pub peers: Arc<dyn FindingsPeers>,
     /// The source of time.
     pub clock: SharedClock,
     /// Where metrics are registered.
@@ -102,10 +126,14 @@ pub struct FindingsService {
     pub(crate) interval: Duration,
     pub(crate) started_ms: i64,
     pub(crate) store: FindingStore,
+    pub(crate) write_queues: Arc<WriteQueues>,
+    /// The cluster holds the handler only weakly. `None` in the handler's own copy of the service, which would otherwise never be freed.
+    peer_handler: Option<Arc<PeerHandler>>,
     pub(crate) metrics: Metrics,
     prometheus: Option<Prometheus>,
     pub(crate) http: SharedClient,
     pub(crate) outbox: Arc<Outbox>,
+    pub(crate) rankings: Arc<RankingSchedule>,
     pub(crate) minutes: Arc<MinuteSchedule>,
     pub(crate) progress: Arc<CheckProgress>,
     pub(crate) peers: Arc<Peers>,
@@ -116,17 +144,20 @@ pub struct FindingsService {
 }
 
 impl FindingsService {
-    /// Creates the service. Nothing is checked or sent until you call [`run`](Self::run), [`run_incident_job`](Self::run_incident_job)
-    /// and [`run_senders`](Self::run_senders).
+    /// Creates the service. Nothing is checked or sent until you call [`run`](Self::run), [`run_incident_job`](Self::run_incident_job),
+    /// [`run_answers`](Self::run_answers) and [`run_senders`](Self::run_senders).
     pub fn new(config: &FindingsConfig, deps: FindingsServiceDeps) -> Result<Self, FindingsConfigError> {
-        Ok(Self {
+        let service = Self {
             interval: config.interval,
             started_ms: deps.clock.unix_nanos() / 1_000_000,
             store: FindingStore::new(deps.bucket.clone(), Arc::clone(&deps.clock)),
+            write_queues: Arc::default(),
+            peer_handler: None,
             metrics: Metrics::register(&deps.registry).started_at_zero(),
             prometheus: Prometheus::new(config)?,
             http: SharedClient::default(),
             outbox: Arc::new(Outbox::new(config, deps.has_tenants)?),
+            rankings: Arc::default(),
             minutes: Arc::default(),
             progress: Arc::new(CheckProgress::new(Arc::clone(&deps.limits), Arc::clone(&deps.clock))),
             peers: Arc::default(),
@@ -134,7 +165,8 @@ impl FindingsService {
             directories: Arc::default(),
             refreshing: Arc::default(),
             deps,
-        })
+        };
+        Ok(Self { peer_handler: Some(Arc::new(PeerHandler(service.clone()))), ..service })
     }
 
     /// Validates the configuration as [`new`](Self::new) would, without sending a request.
@@ -148,8 +180,8 @@ impl FindingsService {
     }
 
     /// Returns what answers the other queriers. It must be registered for the topic `Checks` of [`FindingsServiceDeps::members`].
-    pub fn progress(&self) -> &Arc<CheckProgress> {
-        &self.progress
+    pub fn peer_handler(&self) -> Option<&Arc<PeerHandler>> {
+        self.peer_handler.as_ref()
     }
 
     /// Makes the background queries that follow see all blocks and deletes that are stored now.

@@ -6,9 +6,12 @@ mod life;
 mod incidents;
 mod sharing;
 mod sending;
+mod own_receivers;
 mod harm;
 mod alerts;
 mod pages;
+mod writer;
+mod history;
 mod upgrade;
 mod model;
 
@@ -29,6 +32,8 @@ use flamelake_config::{ConfigValueType, Limits, Secret};
 use flamelake_detection::finding::{
     Dismissal, Ending, Finding, FindingKind, FindingState, Release, ReleaseVerdict, TroubleKind,
 };
+use flamelake_detection::incident::changes::{Change, ChangeRanking, ChangeWindow};
+use flamelake_detection::overview::ProfileQueryDescription;
 use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::selector::Selector;
 use flamelake_model::{
@@ -48,17 +53,18 @@ use serde_json::Value;
 use self::receiver::{ALERTS, Mood, TestReceiver};
 use crate::service::check::minute::{CheckMinute, MinuteTask, TenantCheckState, TenantVerdicts};
 use crate::service::check::round_schedule::WatchState;
+use crate::service::keep::change::CheckSummary;
 use crate::service::keep::document::{FindingsDocument, StoredRelease, finding_id};
 use crate::service::keep::fault::{DetectorState, Fault};
 use crate::service::keep::verdict::Verdict;
 use crate::service::serve::answers::FindingFilter;
-use crate::{CheckProgress, FindingsConfig, FindingsService, FindingsServiceDeps, MinuteCheck};
+use crate::{FindingsConfig, FindingsPeers, FindingsService, FindingsServiceDeps, MinuteCheck, PeerHandler};
 
 const NOW_MS: i64 = 1_800_000_000_000;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 const MINUTE: Duration = Duration::from_secs(60);
 const EVERYTHING: FindingFilter<'static> =
-    FindingFilter { state: None, kind: None, service: None, id: None, active: None, limit: 1000 };
+    FindingFilter { state: None, kind: None, service: None, id: None, key: None, active: None, limit: 1000 };
 
 /// A querier without profiles, which counts its queries.
 #[derive(Default)]
@@ -110,12 +116,53 @@ struct ScriptedFinder {
     is_failing: AtomicBool,
     is_stalled: AtomicBool,
     searches: AtomicUsize,
+    rankings: AtomicUsize,
     /// While a test holds this lock, no check of the tenant `shop` ends.
     brake: tokio::sync::Mutex<()>,
 }
 
 #[async_trait]
 impl CheckMinute for ScriptedFinder {
+    /// Each fault of the service is a change.
+    async fn rank_changes(
+        &self,
+        tenant: &TenantId,
+        selector: &str,
+        window: ChangeWindow,
+    ) -> Result<ChangeRanking, StatusError> {
+        self.rankings.fetch_add(1, Ordering::Relaxed);
+        if self.is_failing.load(Ordering::Relaxed) {
+            return Err(StatusError::unavailable("down"));
+        }
+        let to_change = |Fault { finding, .. }: Fault| Change {
+            title: "CPU".to_owned(),
+            unit: "cores".to_owned(),
+            now: 1.0,
+            path: vec!["main.handle".to_owned(), finding.function.clone()],
+            since_ms: Some(finding.since_ms),
+            to: ProfileQueryDescription {
+                service: finding.service,
+                baseline_from_ms: Some(window.since_ms - 600_000),
+                baseline_until_ms: Some(window.since_ms),
+                until_ms: window.until_ms,
+                ..ProfileQueryDescription::default()
+            },
+            function: finding.function,
+            ..Change::default()
+        };
+        let faults = self.troubles.lock().get(tenant).cloned().unwrap_or_default();
+        let own = faults.into_iter().filter(|fault| selector.contains(&format!("{:?}", fault.finding.service)));
+        let ChangeWindow { since_ms, until_ms } = window;
+        let compared = vec!["CPU".to_owned()];
+        Ok(ChangeRanking {
+            since_ms,
+            until_ms,
+            compared,
+            changes: own.map(to_change).collect(),
+            ..ChangeRanking::default()
+        })
+    }
+
     async fn check(&self, task: MinuteTask<'_>, _: &mut TenantCheckState) -> Result<TenantVerdicts, StatusError> {
         self.searches.fetch_add(1, Ordering::Relaxed);
         let faults = self.troubles.lock().get(task.tenant).cloned().unwrap_or_default();
@@ -137,7 +184,55 @@ impl CheckMinute for ScriptedFinder {
 /// The ring of a test. It has each process that checks, until that is dropped.
 #[derive(Default)]
 struct Queriers {
-    members: Mutex<Vec<Weak<CheckProgress>>>,
+    members: Mutex<Vec<(String, Weak<PeerHandler>)>>,
+    /// The owner of all tenants, as each member that was started by its name sees it.
+    owners: Mutex<BTreeMap<String, String>>,
+    has_previous_release: AtomicBool,
+}
+
+impl Queriers {
+    /// Makes all members see the same owner.
+    fn hand_over(&self, owner: &str) {
+        for seen in self.owners.lock().values_mut() {
+            owner.clone_into(seen);
+        }
+    }
+}
+
+/// One querier's view of the ring.
+struct Member {
+    name: String,
+    queriers: Arc<Queriers>,
+}
+
+impl Member {
+    fn find_other_owner(&self) -> Option<String> {
+        self.queriers.owners.lock().get(&self.name).filter(|owner| **owner != self.name).cloned()
+    }
+}
+
+#[async_trait]
+impl FindingsPeers for Member {
+    fn own_name(&self) -> &str {
+        &self.name
+    }
+
+    async fn ask_owner(&self, _: &TenantId, request: Vec<u8>) -> Option<Result<Vec<u8>, StatusError>> {
+        let owner = self.find_other_owner()?;
+        let members = self.queriers.members.lock().clone();
+        Some(match members.iter().filter(|(name, _)| *name == owner).find_map(|(_, handler)| handler.upgrade()) {
+            Some(handler) => handler.answer(&request).await,
+            None => Err(StatusError::unavailable("the owner is down")),
+        })
+    }
+
+    fn has_previous_member(&self) -> bool {
+        self.queriers.has_previous_release.load(Ordering::Relaxed)
+    }
+
+    fn has_previous_querier(&self) -> bool {
+        self.has_previous_member()
+    }
 }
 
 #[async_trait]
@@ -149,7 +244,7 @@ impl ClusterBroadcaster for Queriers {
     ) -> Vec<(String, Result<Vec<u8>, StatusError>)> {
         let members = self.members.lock().clone();
         let mut answers = Vec::new();
-        for (number, member) in members.iter().enumerate().filter_map(|(number, it)| Some((number, it.upgrade()?))) {
+        for (number, member) in members.iter().enumerate().filter_map(|(number, it)| Some((number, it.1.upgrade()?))) {
             answers.push((number.to_string(), member.answer(&request).await));
         }
         answers
@@ -197,6 +292,20 @@ impl World {
     }
 
     fn start_with_limits(&self, webhook_url: &str, is_owner: bool, limits: Limits) -> FindingsService {
+        self.start_as("querier", webhook_url, is_owner, limits)
+    }
+
+    /// Starts one of several queriers. The first one is the owner.
+    fn start_member(&self, name: &str, webhook_url: &str) -> FindingsService {
+        let mut owners = self.queriers.owners.lock();
+        let owner = owners.values().next().cloned().unwrap_or_else(|| name.to_owned());
+        owners.entry(name.to_owned()).or_insert(owner);
+        drop(owners);
+        self.start_as(name, webhook_url, true, asking_for_incidents())
+    }
+
+    fn start_as(&self, name: &str, webhook_url: &str, is_owner: bool, limits: Limits) -> FindingsService {
+        let member = Arc::new(Member { name: name.to_owned(), queriers: Arc::clone(&self.queriers) });
         let clock = self.clock.to_shared_clock();
         let catalog = CatalogStore::new(self.bucket.clone(), clock, CatalogConfig::default(), &Registry::new());
         let finder = Arc::clone(&self.finder);
@@ -212,7 +321,8 @@ impl World {
             catalog: Arc::new(catalog),
             retention_grace: 2 * DAY,
             has_tenants: true,
-            owns: Arc::new(move |_| is_owner),
+            peers: Arc::clone(&member) as _,
+            owns: Arc::new(move |_| is_owner && member.find_other_owner().is_none()),
             is_active: Arc::new(move |_| is_owner),
             owns_service: Arc::new(move |_, _| is_owner),
             members: Arc::clone(&self.queriers) as _,
@@ -221,13 +331,15 @@ impl World {
         };
         let config = FindingsConfig { webhook_url: Secret::new(webhook_url), ..FindingsConfig::default() };
         let findings = FindingsService::new(&config, deps).unwrap();
-        self.queriers.members.lock().extend(is_owner.then(|| Arc::downgrade(findings.progress())));
+        let handler = Arc::downgrade(findings.peer_handler().unwrap());
+        self.queriers.members.lock().extend(is_owner.then(|| (name.to_owned(), handler)));
         findings
     }
 
     async fn store(&self, findings: &FindingsService, changes: &[Verdict]) -> FindingsDocument {
         let known = findings.store.load(&self.tenant).await.unwrap();
-        findings.commit(&self.tenant, &known, changes, |_| ()).await.unwrap()
+        findings.commit(&self.tenant, &known, changes, CheckSummary::default()).await.unwrap();
+        findings.store.load(&self.tenant).await.unwrap()
     }
 
     async fn has_stored(&self, text: &str) -> bool {
@@ -266,6 +378,7 @@ fn incident(service: &str, function: &str, since_ms: i64, seen_ms: i64) -> Fault
         change: "CPU 1 → 2 cores".to_owned(),
         summary: "It rose.".to_owned(),
         amount: 1.0,
+        pods: 1,
         since_ms,
         is_onset_known: true,
         seen_ms,
@@ -288,7 +401,14 @@ fn delete_from(id: &str, service: &str) -> DeletedProfiles {
 
 /// Runs a round of each queue that is due.
 async fn send(findings: &FindingsService) {
+    while let Some(tenant) = findings.rankings.take_due(&BTreeSet::new(), findings.now_ms()) {
+        findings.rank_due_firings(&tenant).await;
+    }
     join_all(findings.begin_rounds()).await;
+}
+
+fn for_good() -> Dismissal {
+    Dismissal { for_good: true, ..Dismissal::default() }
 }
 
 fn with_receivers(yaml: &str) -> Limits {
@@ -304,8 +424,7 @@ async fn two_owners_tell_a_finding_once_and_names_stay_text() {
     let world = World::new();
     let chat = TestReceiver::start().await;
     chat.set(Mood::Down);
-    let one = world.start(&chat.url, true);
-    let other = world.start(&chat.url, true);
+    let [one, other] = ["one", "other"].map(|name| world.start_as(name, &chat.url, true, Limits::default()));
     let changes = [
         found(FindingKind::Leak, "cart", "<!channel>\n& @all [a](b)", NOW_MS),
         found(FindingKind::Advice, "cart", "advised", NOW_MS),
@@ -315,9 +434,9 @@ async fn two_owners_tell_a_finding_once_and_names_stay_text() {
         tokio::join!(world.store(&one, &changes), world.store(&other, &changes));
         let (first, second) = tokio::join!(one.watch_tenant(&world.tenant), other.watch_tenant(&world.tenant));
         assert_eq!([first.unwrap().findings.len(), second.unwrap().findings.len()], [3, 3]);
+        world.clock.advance(MINUTE);
         tokio::join!(send(&one), send(&other));
         chat.set(Mood::Up);
-        world.clock.advance(MINUTE);
     }
     assert_eq!(
         chat.list_messages(),
@@ -357,23 +476,32 @@ async fn every_alertmanager_gets_an_alert_until_it_ends() {
 }
 
 #[tokio::test]
-async fn a_finding_keeps_what_people_did_and_is_found_anew_only_after_a_day() {
+async fn a_leak_that_returns_is_a_new_episode_and_keeps_a_dismissal_for_good() {
     let world = World::new();
     let findings = world.start("", true);
-    let id = finding_id(FindingKind::Leak, "cart", "f");
+    let key = finding_id(FindingKind::Leak, "cart", "f");
     let seen = |hours: i64| found(FindingKind::Leak, "cart", "f", NOW_MS + hours * HOUR_MS);
-    let over =
-        |hours: i64| Verdict::Over { id: id.clone(), at_ms: NOW_MS + hours * HOUR_MS, ending: Ending::Recovered };
-    let state = |document: FindingsDocument| {
-        (document.findings[0].finding.state, (document.findings[0].finding.found_ms - NOW_MS) / HOUR_MS)
+    let store = async |verdict: Verdict| {
+        let all = world.store(&findings, &[verdict]).await.findings;
+        (all.iter().map(|stored| stored.finding.clone()).max_by_key(|it| it.seen_ms).unwrap(), all.len())
     };
-    world.store(&findings, &[seen(0), over(0)]).await;
-    assert_eq!(state(world.store(&findings, &[seen(-5)]).await), (FindingState::Resolved, 0));
-    assert_eq!(state(world.store(&findings, &[seen(5)]).await), (FindingState::Open, 0));
-    assert_eq!(state(world.store(&findings, &[over(5), seen(30)]).await), (FindingState::Open, 30));
-    findings.dismiss(&world.tenant, &id, &Dismissal::default()).await.unwrap();
-    assert_eq!(state(world.store(&findings, &[seen(31), over(31)]).await), (FindingState::Dismissed, 30));
-    assert_eq!(findings.restore(&world.tenant, &id, "").await.unwrap().state, FindingState::Resolved);
+    let over = |finding: &Finding, hours: i64| Verdict::recovered(finding, NOW_MS + hours * HOUR_MS);
+    let (first, _) = store(seen(0)).await;
+    store(over(&first, 0)).await;
+    let (newest, count) = store(seen(-5)).await;
+    assert_eq!((newest.state, count), (FindingState::Resolved, 1));
+
+    let (second, count) = store(seen(5)).await;
+    assert_eq!(
+        (second.state, second.found_ms, &second.key, count),
+        (FindingState::Open, NOW_MS + 5 * HOUR_MS, &key, 2)
+    );
+    findings.dismiss(&world.tenant, &second.id, &for_good()).await.unwrap();
+    store(over(&second, 5)).await;
+    let (third, count) = store(seen(30)).await;
+    assert_eq!((third.state, count), (FindingState::Dismissed, 3));
+    assert_eq!(store(over(&third, 31)).await.0.state, FindingState::Dismissed);
+    assert_eq!(findings.restore(&world.tenant, &third.id, "").await.unwrap().state, FindingState::Resolved);
 }
 
 #[tokio::test]
@@ -387,7 +515,7 @@ async fn a_delete_removes_names_and_voids_a_check_that_is_under_way() {
     findings.store.erase(&world.tenant, &later).await.unwrap();
     assert!(world.has_stored("secret").await);
     findings.store.erase(&world.tenant, &delete_from("all", "cart")).await.unwrap();
-    assert!(findings.commit(&world.tenant, &before, &changes, |_| ()).await.is_err());
+    assert!(findings.commit(&world.tenant, &before, &changes, CheckSummary::default()).await.is_err());
     assert!(!world.has_stored("secret").await && world.has_stored("other").await);
     // Applying the same delete again does not remove findings that were stored after it.
     world.store(&findings, &changes).await;
@@ -432,7 +560,7 @@ async fn a_retention_that_is_corrected_within_the_grace_period_erases_nothing() 
     let judged = Verdict::Release(Box::new(StoredRelease { release, ..StoredRelease::default() }));
     world.store(&findings, &[found(FindingKind::Leak, "cart", "secret", since_ms), judged]).await;
     let id = finding_id(FindingKind::Leak, "cart", "secret");
-    findings.dismiss(&world.tenant, &id, &Dismissal::default()).await.unwrap();
+    findings.dismiss(&world.tenant, &id, &for_good()).await.unwrap();
 
     // Each run is a new process. It returns the states of the findings and the verdicts that are shown at its end.
     let run = async |retention_days: u32, hours: u32| {

@@ -7,7 +7,8 @@ mod trouble;
 mod harm;
 mod life;
 mod scope;
-pub(crate) mod duration;
+pub(crate) mod figures;
+pub(crate) mod sentence;
 mod row;
 mod text;
 
@@ -22,9 +23,10 @@ use flamelake_readings::report::SourceFileLine;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use self::figures::{IncidentFigures, Restarts, Symptom};
 pub use self::harm::Harm;
 pub use self::life::{Dismissal, EndedPeriod, Ending, FindingEvent, FindingEventKind};
-pub use self::row::describe_period;
+pub use self::row::{describe_period, write_path};
 pub use self::scope::CostScope;
 pub use self::text::format_utc_minute;
 pub use self::trouble::{Trouble, TroubleKind};
@@ -85,18 +87,20 @@ pub enum FindingState {
     Dismissed,
 }
 
-/// A problem that the server has found in the profiles of one service.
+/// One episode of a problem that the server has found in the profiles of a service. If the problem returns, that is a new finding.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Finding {
     /// Identifies the finding within its tenant. It consists of hexadecimal digits, and never changes.
     pub id: String,
+    /// Identifies the problem within its tenant, so all its episodes have the same key. It consists of hexadecimal digits.
+    pub key: String,
     /// The tenant of the finding. It is set only if the request is for several tenants, or for a pattern.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub tenant: String,
     /// The category of the finding.
     pub kind: FindingKind,
-    /// What is wrong. A service has one finding for each kind of trouble and cause.
+    /// What is wrong. A service has one open finding for each environment, kind of trouble and function.
     pub trouble: TroubleKind,
     /// The harm that the profiles have proved. It stays until the finding is over.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -105,6 +109,11 @@ pub struct Finding {
     pub state: FindingState,
     /// The value of `service_name`.
     pub service: String,
+    /// The labels that say where the affected pods run, such as `namespace`. Empty if the finding is about the whole service.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub environment: BTreeMap<String, String>,
+    /// For an incident or for restarts, the number of affected pods. 0 if it is not known.
+    pub pods: usize,
     /// For a regression, the release that introduced it. For other findings, the first version in which they were seen.
     /// Empty if the service has no version label.
     pub version: String,
@@ -114,6 +123,9 @@ pub struct Finding {
     pub labels: BTreeMap<String, String>,
     /// The function that best explains the finding. Empty if the cost of all code grew evenly.
     pub function: String,
+    /// For an incident, up to four frames: where the request entered, `function`, and where the cost is spent. It can be empty.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub path: Vec<String>,
     /// The line of `function` to look at, if it is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub place: Option<SourceFileLine>,
@@ -138,11 +150,15 @@ pub struct Finding {
     pub process: String,
     /// For advice, the name of the rule that matched.
     pub rule: String,
-    /// The name of the affected release, service or process: `checkout 1.42.0`, `sessions` or `search-3`.
+    /// The name of the affected release, service or process: `checkout 1.42.0`, `sessions`, `web in production` or `search-3`.
     pub title: String,
     /// One sentence of plain text that contains `function`. It does not contain the title, a time of day or a price. An
     /// incident has several sentences.
     pub summary: String,
+    /// What the `summary` of an incident is written from, for up to two measurements. It is stored, and not sent to clients.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(skip)]
+    pub figures: Vec<IncidentFigures>,
     /// How to fix the problem, if it matches a known pattern of wasted CPU time.
     pub remedy: String,
     /// For advice, the details of the waste.
@@ -173,12 +189,12 @@ pub struct Finding {
     pub seen_ms: i64,
     /// When the server created the finding.
     pub found_ms: i64,
-    /// When the trouble ended.
+    /// When the profiles show the end of the trouble.
     pub resolved_ms: Option<i64>,
     /// Why it ended, if that is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ending: Option<Ending>,
-    /// The last 20 times in which the trouble showed before it returned at `since_ms`, the oldest first.
+    /// The times in which the trouble showed before `since_ms`, the oldest first. Only findings that release 0.8.0 has stored have them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub earlier_periods: Vec<EndedPeriod>,
     /// The dismissal that hides the finding.
@@ -199,6 +215,13 @@ pub fn list_routing_label_names() -> impl Iterator<Item = &'static str> {
 /// Returns those of the `labels` by which teams route alerts.
 pub fn keep_routing_labels(labels: &Labels) -> BTreeMap<String, String> {
     list_routing_label_names().filter_map(|name| Some((name.to_owned(), labels.get(name)?.to_owned()))).collect()
+}
+
+/// Returns those of the routing `labels` that say where pods run. Of several names with one meaning, it keeps the preferred one.
+pub fn keep_environment_labels(labels: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+    let find = |kind: WellKnownLabelKind| kind.label_names().iter().find_map(|name| labels.get_key_value(*name));
+    let found = WellKnownLabelKind::DEPLOYMENT_LOCATION_KINDS.into_iter().filter_map(find);
+    found.map(|(name, value)| (name.clone(), value.clone())).collect()
 }
 
 fn is_known_by_default() -> bool {
@@ -422,8 +445,8 @@ pub struct ReleasesResponse {
 /// The findings and releases that the overview of a service shows.
 #[derive(Clone, Debug, Default)]
 pub struct FindingsOverview {
-    /// The service's open findings, which are neither resolved nor dismissed.
-    pub open_findings: Vec<Finding>,
+    /// The service's findings, the most urgent first.
+    pub findings: Vec<Finding>,
     /// The service's newest releases that were compared with a previous version.
     pub newest_releases: Vec<Release>,
     /// The last time at which the server is known to have missed or refused profiles. Earlier gaps are not blamed on the service.

@@ -5,11 +5,14 @@
 //!    `stopped` finds the pods that died or fell idle.
 //! 2. `rise` has the test, and `growth` finds a heap that climbs. `suspicion` applies both to all pods, and chooses their baselines.
 //! 3. `stacks` holds a pod's stacks beside those of its baseline. `work` measures how the work has grown, `control` decides
-//!    whether that explains the difference, and `cause` names it. `installed` finds the own code of a package. `harm` says whether it must wake a person.
+//!    whether that explains the difference, and `cause` names it. `installed` finds the own code of a package.
+//!    `queue` finds threads that are stuck, and `harm` says whether it must wake a person.
 //! 4. `outage` finds a service that has stopped, `restarts` one that keeps restarting, and `past` the earlier moments of a range that
 //!    deserve a look. `absence` has the harmless reasons for a gap.
-//! 5. The result is a `verdict`, from which `sentence` writes the text. It has a small `chart`. `ranking` puts the cause first.
+//! 5. The result is a `verdict`, from which `sentence` writes the text. It has an `extent` and a small `chart`. `ranking` puts the cause first.
 //! 6. `recovery` decides when an incident is over.
+//!
+//! `changes` reads the same grids and stacks, but only ranks what has changed at the time of an alert. `path` serves both.
 //!
 //! This file has the thresholds that several steps share. The others are beside their rules.
 
@@ -28,6 +31,8 @@ mod installed;
 pub mod work;
 pub mod control;
 pub mod cause;
+mod path;
+pub(crate) mod queue;
 mod harm;
 mod absence;
 pub mod outage;
@@ -35,10 +40,12 @@ pub mod restarts;
 pub mod past;
 pub(crate) mod lead_kind;
 mod chart;
+pub mod extent;
 pub mod verdict;
 pub mod ranking;
 pub mod sentence;
 pub mod recovery;
+pub mod changes;
 
 /// The minutes that are read before the moment that is judged.
 pub const HISTORY: usize = 180;

@@ -154,14 +154,23 @@ pub struct FindingsApiParameters {
     /// For a request to refresh the findings (the problems that the server detects by itself): the end of the time range to analyse.
     /// Default: now.
     pub until: String,
+    /// If `true`, a refresh also checks the last minute for incidents, even just after the server has started. In a cluster, that covers
+    /// only the services of the querier that answers.
+    pub incidents: String,
     /// The id of a finding. A list then has only that finding, and those that are otherwise listed as one with it.
     pub id: String,
+    /// The key of a finding. A list then has only the episodes of that problem.
+    pub key: String,
     /// Lists only findings whose trouble showed at this time or later.
     pub active_from: String,
     /// Lists only findings whose trouble showed at this time or earlier.
     pub active_until: String,
-    /// How long a dismissal lasts, such as `2h`. Default: until it is undone.
+    /// How long a dismissal lasts, such as `2h`. Default: until the finding is over, or for a service until it is undone.
     pub duration: String,
+    /// If `true`, the dismissal of a finding covers all its later episodes, until it is undone. It excludes `duration`.
+    pub for_good: String,
+    /// Limits the dismissal of a service to one environment: the value of an environment label such as `namespace`, or several joined by `/`.
+    pub environment: String,
     /// Why the finding or the service is dismissed, in at most 1,000 characters.
     pub reason: String,
 }

@@ -21,6 +21,7 @@ use flamelake_rpc::RouterBuilder;
 use flamelake_tenant_documents::{AdHocProfiles, AsyncQueries, AsyncQueriesDeps, TenantSettingsService};
 use flamelake_vcs::{SourceCodeService, SourceCodeServiceDeps};
 
+use super::findings_peers::RingPeers;
 use super::store::Store;
 use super::{Deps, LocalRoles};
 use crate::adhoc_formats;
@@ -32,10 +33,12 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
     }
     let settings = TenantSettingsService::new(store.bucket.clone(), Arc::clone(deps.clock), deps.limits.lives());
     let querier = querier(deps, store, local).with_own_code_rules(Arc::new(settings.clone()));
+    deps.broadcaster.register_topic_handler(ClusterBroadcastTopic::Queries, querier.tracker());
     let apis = query_apis(deps, &querier);
     let adhoc = adhoc_profiles(deps, store);
     let findings = findings(deps, store, &apis)?;
     let for_incidents = findings.clone();
+    let for_answers = findings.clone();
     let for_receivers = findings.clone();
     let watched = querier.clone();
     let watched_api = apis.analysis.clone();
@@ -52,6 +55,7 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
         mcp_queries(deps, &apis, &findings),
         Contribution::default().with_task("incidents", |stop| for_incidents.run_incident_job(stop)),
         Contribution::default().with_task("findings", |stop| findings.run(stop)),
+        Contribution::default().with_task("answers", |stop| for_answers.run_answers(stop)),
         Contribution::default().with_task("receivers", |stop| for_receivers.run_senders(stop)),
         recording_rules(deps, store, apis.frontend)?,
         public(RouterBuilder::new().with_http_routes(flamelake_web::web_ui_routes())),
@@ -168,7 +172,7 @@ fn plain_routes(deps: &Deps<'_>, apis: &QueryApis, findings: &FindingsService) -
 }
 
 fn findings(deps: &Deps<'_>, store: &Store, apis: &QueryApis) -> anyhow::Result<FindingsService> {
-    // The querier that evaluates a tenant's recording rules also runs its rounds. All queriers share its check for incidents.
+    // The querier that evaluates a tenant's recording rules also owns its findings. All queriers share its check for incidents.
     let owned = OwnedTenants::new(deps, store);
     let OwnedTenants(ring, directory) = OwnedTenants::new(deps, store);
     let owns: ShouldCheckTenantFn = Arc::new(move |tenant| owned.owns(tenant));
@@ -194,11 +198,14 @@ fn findings(deps: &Deps<'_>, store: &Store, apis: &QueryApis) -> anyhow::Result<
         is_active: Arc::new(move |tenant| directory.is_tenant_active(tenant)),
         owns_service: Arc::new(move |tenant, service| ring.as_ref().is_none_or(|it| it.is_checker_of(tenant, service))),
         members: Arc::clone(&deps.broadcaster) as _,
+        peers: Arc::new(RingPeers::new(deps)),
         clock: Arc::clone(deps.clock),
         registry: deps.registry.clone(),
     };
     let findings = FindingsService::new(&deps.settings.findings, findings_deps)?;
-    deps.broadcaster.register_topic_handler(ClusterBroadcastTopic::Checks, findings.progress());
+    if let Some(handler) = findings.peer_handler() {
+        deps.broadcaster.register_topic_handler(ClusterBroadcastTopic::Checks, handler);
+    }
     Ok(findings)
 }
 

@@ -4,6 +4,8 @@
 //! `queue`, which is emptied in the way of a `chat` or of an `alertmanager`. Both `post` over HTTP, and store a `receipt`.
 
 mod receiver;
+mod own_store;
+mod own_receivers;
 mod filter;
 mod notification;
 mod queue;
@@ -12,6 +14,7 @@ mod chat;
 mod message;
 mod alertmanager;
 mod row;
+mod answer;
 mod post;
 mod receipt;
 mod diagnosis;
@@ -23,6 +26,7 @@ use flamelake_model::TenantId;
 use reqwest::Url;
 
 pub(crate) use self::alertmanager::ALERT_NAME;
+pub(crate) use self::answer::{describe_ranking, shorten_names};
 use self::queue::Queues;
 use self::receiver::Receiver;
 pub(crate) use self::row::shorten;

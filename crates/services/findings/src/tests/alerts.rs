@@ -4,6 +4,7 @@ use flamelake_detection::finding::FindingEventKind;
 use flamelake_wire::alerts::{AlertReceipt, PostedAlert};
 
 use super::*;
+use crate::service::serve::joined::ListedTenants;
 
 /// A querier whose tenant has the services `s0` to `s299` and has not asked for incidents, and its chat.
 struct Team {
@@ -29,7 +30,7 @@ impl Team {
             function.map(|name| incident("s0", name, NOW_MS, self.findings.now_ms())).into_iter().collect();
         *self.world.finder.troubles.lock() = [(self.world.tenant.clone(), faults)].into();
         self.findings.check_for_incidents().await;
-        let receipt = self.findings.take_alerts(&self.world.tenant, alerts.to_vec()).await.unwrap();
+        let receipt = self.findings.take_alerts(&self.world.tenant, None, alerts.to_vec()).await.unwrap();
         send(&self.findings).await;
         self.world.clock.advance(MINUTE);
         receipt
@@ -58,19 +59,39 @@ async fn an_alert_is_answered_once_and_followed_up_once() {
     for function in [None, None, Some("main.reserve"), Some("main.reserve"), Some("main.reserve")] {
         team.play(function, &slow).await;
     }
+    assert_eq!(team.world.finder.rankings.load(Ordering::Relaxed), 2);
     assert_eq!(
         team.list_answers(),
         [
-            "Slow &lt;!here&gt; is about s0, and nothing has changed in its profiles so far",
-            "Slow &lt;!here&gt; coincides with s0 · main.reserve · CPU 1 → 2 cores per pod · since 2027-01-15 08:00 UTC"
+            "Slow &lt;!here&gt; is about s0, and nothing has changed in CPU, compared with the hour before.",
+            "Slow &lt;!here&gt; coincides with s0 · CPU 0 → 1.00 cores per pod · main.handle › main.reserve · since 2027-01-15 08:00 UTC"
         ]
     );
+    assert!(team.chat.list_messages()[1].contains("\n   Open finding: s0 · main.reserve · CPU 1 → 2 cores per pod"));
     let finding = team.findings.list_findings(&team.world.tenant, EVERYTHING).await.unwrap().findings.remove(0);
     let events: Vec<_> = finding.events.iter().map(|event| (event.kind, event.detail.as_str())).collect();
     assert_eq!(events, [(FindingEventKind::Opened, ""), (FindingEventKind::Alerted, "Slow <!here>")]);
     assert_eq!(finding.events[1].change, "CPU 1 → 2 cores per pod");
-    let explained = team.findings.explain_alert(&team.world.tenant, "alertname=Slow, service=s0,").await.unwrap();
-    assert!(explained.finding == finding.id && explained.text.starts_with("Slow coincides with s0 · main.reserve"));
+    let tenants = ListedTenants { names: std::slice::from_ref(&team.world.tenant), are_shown: false };
+    let explained = team.findings.explain_alert(tenants, "alertname=Slow, service=s0,", Some(NOW_MS)).await.unwrap();
+    assert!(explained.finding == finding.id && explained.text.starts_with("Slow coincides with s0 · CPU 0 → 1.00"));
+
+    for _ in 0..15 {
+        team.play(Some("main.other"), &slow).await;
+    }
+    assert_eq!(team.list_answers().len(), 2, "there is only one follow-up");
+}
+
+#[tokio::test]
+async fn the_same_ranking_is_not_sent_again_and_an_older_finding_is_not_named() {
+    let team = Team::start().await;
+    for minute in 0..40 {
+        let alerts = [alert("Slow", "s0", 1, "08:20")];
+        team.play(Some("main.reserve"), if minute < 20 { &[] } else { &alerts }).await;
+    }
+    let messages = team.chat.list_messages();
+    assert!(messages.len() == 1 && !messages[0].contains("Open finding"), "{messages:?}");
+    assert_eq!(team.world.finder.rankings.load(Ordering::Relaxed), 4);
 }
 
 #[tokio::test]
@@ -90,12 +111,12 @@ async fn only_a_new_firing_about_a_known_service_is_answered() {
 }
 
 #[tokio::test]
-async fn a_service_that_could_not_be_checked_is_not_called_calm() {
+async fn a_service_that_could_not_be_read_is_not_called_calm() {
     let team = Team::start().await;
     team.world.querier.label_sets.lock().insert(Labels::from_pairs([("service_name", "cart")]));
     team.world.finder.is_failing.store(true, Ordering::Relaxed);
     team.play(None, &[alert("Slow", "cart", 1, "08:00")]).await;
-    assert_eq!(team.list_answers(), ["Slow is about cart, whose profiles have not been checked"]);
+    assert_eq!(team.list_answers(), ["Slow is about cart, whose profiles could not be read."]);
 }
 
 #[tokio::test]
@@ -106,7 +127,7 @@ async fn a_storm_costs_one_query_and_gives_a_few_messages() {
     let mut accepted = 0;
     for number in 0..1000 {
         let posted = vec![alert("Down", &format!("s{}", number % 300), number, "08:00")];
-        accepted += team.findings.take_alerts(&team.world.tenant, posted).await.unwrap().accepted;
+        accepted += team.findings.take_alerts(&team.world.tenant, None, posted).await.unwrap().accepted;
     }
     assert_eq!((accepted, team.world.querier.queries.load(Ordering::Relaxed) - queries), (100, 1));
     for _ in 0..3 {

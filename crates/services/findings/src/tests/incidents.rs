@@ -73,8 +73,8 @@ async fn an_incident_is_listed_and_resolved_but_wakes_nobody_who_has_not_asked()
 #[tokio::test]
 async fn a_service_that_flaps_sends_one_message_also_across_a_restart() {
     let mut job = Job::start("", true).await;
-    for function in ["loop", "caller", "loop"] {
-        job.run(2, &[("cart", function)]).await;
+    for _ in 0..3 {
+        job.run(2, &[("cart", "loop")]).await;
         job.findings = job.world.start_with_limits(&job.receiver.url, true, asking_for_incidents());
         job.run(6, &[]).await;
     }
@@ -85,12 +85,12 @@ async fn a_service_that_flaps_sends_one_message_also_across_a_restart() {
     job.run(60, &[]).await;
     job.run(2, &[("cart", "loop")]).await;
     assert_eq!(job.receiver.count_lines(), [[1, 0], [0, 1], [1, 0]]);
-    assert_eq!(job.list_states().await, [FindingState::Open]);
+    assert_eq!(job.list_states().await, [FindingState::Open, FindingState::Resolved]);
 
     job.run(181, &[]).await;
     job.run(1, &[("cart", "loop")]).await;
     assert_eq!(job.receiver.list_messages().len(), 5);
-    assert_eq!(job.list_states().await, [FindingState::Open, FindingState::Resolved]);
+    assert_eq!(job.list_states().await, [FindingState::Open, FindingState::Resolved, FindingState::Resolved]);
 }
 
 #[tokio::test]

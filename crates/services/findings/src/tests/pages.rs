@@ -1,13 +1,13 @@
 //! Tests what the page of a finding and the history read.
 
-use flamelake_detection::finding::{EndedPeriod, FindingEventKind};
+use flamelake_detection::finding::FindingEventKind;
 
 use super::*;
 
 fn see(cores: f64, since_ms: i64, seen_ms: i64) -> Verdict {
     let mut fault = incident("cart", "loop", since_ms, seen_ms);
     fault.finding.change = format!("CPU 1 → {cores} cores");
-    fault.finding.summary = "It rose, for 3 minutes so far.".to_owned();
+    fault.finding.figures = serde_json::from_str(r#"[{"measure": "CPU", "unit": "cores", "now": 2}]"#).unwrap();
     Verdict::Fault(Box::new(fault))
 }
 
@@ -40,7 +40,7 @@ async fn the_id_in_a_message_leads_to_its_figures_after_they_were_renewed_and_ex
 }
 
 #[tokio::test]
-async fn the_history_has_each_period_of_an_incident_that_returned() {
+async fn the_history_has_each_episode_of_an_incident_that_returned() {
     let world = World::new();
     let findings = world.start("", true);
     let at = |minute: i64| NOW_MS + (minute - 120) * MINUTE_MS;
@@ -50,11 +50,14 @@ async fn the_history_has_each_period_of_an_incident_that_returned() {
     };
     let document = world.store(&findings, &[see(2.0, at(0), at(3))]).await;
     world.store(&findings, &[Verdict::recovered(&document.findings[0].finding, at(20))]).await;
-    assert_eq!(list(10, 11).await[0].summary, "It rose, for 20 minutes.");
+    assert_eq!(list(10, 11).await[0].summary, "CPU: 2.00 cores, which is new, for 20 minutes.");
     assert_eq!(list(21, 120).await, []);
 
     world.store(&findings, &[see(2.0, at(100), at(105))]).await;
-    assert_eq!(list(10, 11).await[0].earlier_periods, [EndedPeriod { since_ms: at(0), resolved_ms: at(20) }]);
+    let [second, first] = <[Finding; 2]>::try_from(list(0, 120).await).unwrap();
+    assert!(first.key == second.key && first.id != second.id && first.id == document.findings[0].finding.id);
+    assert_eq!([first.since_ms, first.resolved_ms.unwrap(), second.since_ms], [at(0), at(20), at(100)]);
+    assert_eq!(list(10, 11).await, [first]);
     assert_eq!(list(21, 99).await, []);
-    assert_eq!(list(110, 120).await[0].summary, "It rose, for 5 minutes so far.");
+    assert_eq!(list(110, 120).await[0].summary, "CPU: 2.00 cores, which is new, for 5 minutes so far.");
 }

@@ -133,9 +133,9 @@ async fn a_message_of_a_querier_that_died_while_posting_is_sent_by_the_next() {
         _ = has_arrived => {}
     }
     chat.set(Mood::Up);
-    let next = world.start(&chat.url, true);
+    let next = world.start_member("next", &chat.url);
     world.store(&next, &[]).await;
-    send_for(&world, &next, 120).await;
+    send_for(&world, &next, 30).await;
     assert!(chat.list_messages().is_empty());
     send_for(&world, &next, 120).await;
     assert_eq!(chat.count_lines(), [[1, 0]]);

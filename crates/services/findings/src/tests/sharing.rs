@@ -6,12 +6,12 @@ use super::*;
 
 impl World {
     /// Lets the tenant send profiles, in which the check finds the `faults`.
-    fn set_faults(&self, faults: Vec<Fault>) {
+    pub(super) fn set_faults(&self, faults: Vec<Fault>) {
         self.querier.claims_profiles.store(true, Ordering::Relaxed);
         self.finder.troubles.lock().insert(self.tenant.clone(), faults);
     }
 
-    fn count_requests(&self) -> u64 {
+    pub(super) fn count_requests(&self) -> u64 {
         let all = self.bucket_metrics.gather();
         let requests = all.iter().filter(|family| family.name() == "flamelake_object_storage_request_seconds");
         requests.flat_map(|family| family.get_metric()).map(|metric| metric.get_histogram().get_sample_count()).sum()
@@ -105,17 +105,19 @@ async fn every_querier_says_by_how_much_one_is_behind() {
 async fn what_a_dead_querier_has_stored_but_not_sent_is_sent_once() {
     let world = World::new();
     let chat = TestReceiver::start().await;
-    let [dying, other] = [(); 2].map(|()| world.start_with_limits(&chat.url, true, asking_for_incidents()));
+    let [dying, other] = ["dying", "other"].map(|name| world.start_member(name, &chat.url));
     world.set_faults(Vec::new());
     tokio::join!(dying.check_for_incidents(), other.check_for_incidents());
     world.store(&dying, &[Verdict::Fault(Box::new(incident("cart", "loop", NOW_MS, NOW_MS)))]).await;
     drop(dying);
+    world.queriers.hand_over("other");
 
     // Its check of the service fails, so it has no verdict of its own to store.
     world.finder.is_failing.store(true, Ordering::Relaxed);
     for _ in 0..3 {
         world.clock.advance(MINUTE);
         other.check_for_incidents().await;
+        world.clock.advance(MINUTE / 2);
         send(&other).await;
         assert_eq!(chat.count_lines(), [[1, 0]]);
     }

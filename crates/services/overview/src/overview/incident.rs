@@ -6,6 +6,7 @@ use flamelake_detection::finding::{
     Finding, FindingEvidence, FindingKind, FindingsOverview, SelectorWithTimeRange, keep_routing_labels,
     list_routing_label_names,
 };
+use flamelake_detection::incident::extent::Extent;
 use flamelake_detection::incident::ranking::rank_verdicts;
 use flamelake_detection::incident::sentence::join_names;
 use flamelake_detection::incident::verdict::{Symptom, Verdict};
@@ -31,7 +32,7 @@ pub(super) async fn find_service_badge(
     known: &FindingsOverview,
 ) -> Result<Option<BadgedService>, StatusError> {
     let verdicts = rank_verdicts(verdicts, &known.newest_releases);
-    let Some((badge, verdict)) = Badge::choose(service, &verdicts, &known.open_findings) else { return Ok(None) };
+    let Some((badge, verdict)) = Badge::choose(service, &verdicts, &known.findings) else { return Ok(None) };
     let incident = if badge.is_fault { Some(Box::pin(write_finding(kinds, &badge, verdict)).await?) } else { None };
     let incident = incident.map(|finding| Finding { scope: Some(finding.find_scope()), ..finding });
     Ok(Some(BadgedService { badge, incident }))
@@ -44,22 +45,32 @@ pub(super) async fn write_finding(
 ) -> Result<Finding, StatusError> {
     let evidence = Evidence::find(kinds, verdict)?;
     let chart = TimeRange::half_open(verdict.chart.from_ms, verdict.span.until_ms);
-    let timeline = evidence.kind.during(chart);
+    let Extent { location, name: location_name, pod_count } = &verdict.extent;
+    let names = evidence.kind.find_pod_labels().location;
+    let located: Vec<_> = names.into_iter().zip(location.iter().flatten().cloned()).collect();
+    let here = located.iter().fold(evidence.kind.clone(), |profiles, (name, value)| profiles.with_label(name, value));
+    let timeline = if location_name.is_empty() { evidence.kind.during(chart) } else { here.during(chart) };
     let candidate = evidence.sides.as_ref().map_or(&timeline, |sides| &sides.candidate);
     let place = Box::pin(evidence.read_place()).await?;
-    let affected = evidence.kind.during(TimeRange::half_open(chart.from_ms.min(verdict.span.from_ms), chart.until_ms));
+    let affected = here.during(TimeRange::half_open(chart.from_ms.min(verdict.span.from_ms), chart.until_ms));
     Ok(Finding {
         kind: if matches!(verdict.symptom, Symptom::Breaks(_)) { FindingKind::Restarts } else { FindingKind::Incident },
         trouble: verdict.trouble_kind(),
         harm: badge.harm,
         service: badge.service.clone(),
-        title: badge.service.clone(),
+        environment: located.into_iter().filter(|(_, value)| !value.is_empty()).collect(),
+        pods: *pod_count,
+        title: match location_name.as_str() {
+            "" => badge.service.clone(),
+            name => format!("{} in {name}", badge.service),
+        },
         version: verdict.compared.as_ref().map(|(_, [_, now])| now.pod.version.clone()).unwrap_or_default(),
         profile_type: evidence.kind.kind.types[0].clone(),
         labels: keep_routing_labels(
             &read_common_labels(evidence.sides.as_ref().map_or(&affected, |_| candidate)).await?,
         ),
         function: badge.function.clone(),
+        path: verdict.cause.path.clone(),
         other_functions: verdict.cause.callees.clone(),
         place,
         process: join_names(&verdict.pods),

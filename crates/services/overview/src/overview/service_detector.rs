@@ -8,7 +8,7 @@ use flamelake_api::roles::QueryPriority;
 use flamelake_detection::finding::{Finding, FindingsOverview};
 use flamelake_detection::incident::RECENT;
 use flamelake_detection::incident::grid::Grid;
-use flamelake_detection::incident::ranking::{group_by_trouble, list_current, rank_verdicts};
+use flamelake_detection::incident::ranking::{group_by_trouble, list_current, rank_verdicts, split_by_location};
 use flamelake_detection::incident::recovery::{RECOVERY_WINDOW_MS, RecoveryTest};
 use flamelake_detection::overview::Badge;
 use flamelake_model::selector::Selector;
@@ -55,7 +55,7 @@ pub struct ServiceDetector {
 /// What the detector has found in one service.
 #[derive(Clone, Debug, Default)]
 pub struct MinuteVerdicts {
-    /// One verdict for each trouble, the most telling first.
+    /// One verdict for each location and trouble. Within a location, the most telling one comes first.
     pub incidents: Vec<IncidentVerdict>,
     /// The harmless reason for a higher cost, if there is no incident.
     pub note: Option<Badge>,
@@ -197,14 +197,21 @@ async fn write_verdicts(
     known: &FindingsOverview,
 ) -> Result<MinuteVerdicts, StatusError> {
     let found = Box::pin(evaluation.detect(&|_| true)).await?;
-    let ranked = rank_verdicts(found.verdicts, &known.newest_releases);
-    let current = list_current(&ranked, &known.open_findings);
     let mut incidents = Vec::new();
-    for group in group_by_trouble(&current) {
-        let badge = Badge::from_trouble(service, &group);
-        let finding = Box::pin(write_finding(evaluation.kinds, &badge, group[0])).await?;
-        incidents.push(IncidentVerdict { finding, badge: badge.kind, recovery: RecoveryTest::new(group[0]) });
+    let mut note = None;
+    for verdicts in split_by_location(found.verdicts) {
+        let ranked = rank_verdicts(verdicts, &known.newest_releases);
+        let current = list_current(&ranked, &known.findings);
+        for group in group_by_trouble(&current) {
+            let badge = Badge::from_trouble(service, &group);
+            let finding = Box::pin(write_finding(evaluation.kinds, &badge, group[0])).await?;
+            // The sentences state a duration, so they are written whenever the stored finding is read.
+            let figures = group.iter().take(2).map(|verdict| verdict.to_figures()).collect();
+            let finding = Finding { summary: String::new(), figures, ..finding };
+            incidents.push(IncidentVerdict { finding, badge: badge.kind, recovery: RecoveryTest::new(group[0]) });
+        }
+        note = note.or_else(|| current.first().map(|first| Badge::from_trouble(service, &[first])));
     }
-    let note = current.first().filter(|_| incidents.is_empty()).map(|first| Badge::from_trouble(service, &[first]));
+    let note = note.filter(|_| incidents.is_empty());
     Ok(MinuteVerdicts { incidents, note, failure: found.failure })
 }

@@ -94,13 +94,19 @@ pub struct Dismissal {
     /// The service, if the dismissal covers all its findings.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<String>,
+    /// The environment to which the dismissal of a service is limited, as the values of its labels joined by `/`. Empty: all environments.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub environment: String,
     /// The service's tenant. It is set only if the request is for several tenants, or for a pattern.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub tenant: String,
     /// When the dismissal began.
     pub since_ms: i64,
-    /// When it ends, or `None` if it lasts until it is undone.
+    /// When it ends. Without that time, the dismissal of a service lasts until it is undone, and that of a finding until the finding is over.
     pub until_ms: Option<i64>,
+    /// Whether the dismissal of a finding covers all later episodes too, until it is undone.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub for_good: bool,
     /// The user's reason. It can be empty.
     pub reason: String,
     /// The person or the token that asked for it. Empty if the server does not know them.
@@ -108,6 +114,11 @@ pub struct Dismissal {
 }
 
 impl Dismissal {
+    /// Whether this is the dismissal of a finding that also covers its later episodes.
+    pub fn outlasts_episode(&self) -> bool {
+        self.service.is_none() && (self.for_good || self.until_ms.is_some())
+    }
+
     /// Whether the dismissal has not ended yet.
     pub fn is_in_force(&self, now_ms: i64) -> bool {
         self.until_ms.is_none_or(|until_ms| now_ms < until_ms)

@@ -1,4 +1,4 @@
-//! Decides whether two verdicts or findings of a service are about the same trouble (docs/design/life.md#one-trouble).
+//! The kinds of trouble, and the rules that relate the verdicts and findings of one service (docs/design/life.md#what-counts-as-the-same).
 
 use flamelake_model::{HOUR_MS, MINUTE_MS};
 use schemars::JsonSchema;
@@ -31,6 +31,18 @@ pub enum TroubleKind {
 }
 
 impl TroubleKind {
+    /// Returns the name in JSON and in the label of an alert, such as `waiting`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Cost => "cost",
+            Self::Waiting => "waiting",
+            Self::Holding => "holding",
+            Self::Restarts => "restarts",
+            Self::Silence => "silence",
+            Self::Fall => "fall",
+        }
+    }
+
     /// Whether the trouble is an excess in some code. A service can have several of those at once.
     pub fn is_excess(self) -> bool {
         matches!(self, Self::Cost | Self::Waiting | Self::Holding)
@@ -47,18 +59,15 @@ pub struct Trouble<'a> {
 }
 
 impl Trouble<'_> {
-    /// Whether two of the kind, the function and the onset agree. The detector can change its mind about any one of them.
+    /// Whether both are one cost: one function is the other or its named callee, and the kind or the onset agrees too.
     pub fn is_same(self, other: Trouble<'_>) -> bool {
         if !self.kind.is_excess() || !other.kind.is_excess() {
             return self.kind == other.kind;
         }
         let onsets = self.onset_ms.zip(other.onset_ms);
-        let agreements = [
-            self.kind == other.kind,
-            self.names(other.function) || other.names(self.function),
-            onsets.is_some_and(|(own_ms, other_ms)| (own_ms - other_ms).abs() <= SAME_ONSET_MS),
-        ];
-        agreements.into_iter().filter(|agrees| *agrees).count() >= 2
+        let began_together = onsets.is_some_and(|(own_ms, other_ms)| (own_ms - other_ms).abs() <= SAME_ONSET_MS);
+        let is_same_code = self.names(other.function) || other.names(self.function);
+        is_same_code && (self.kind == other.kind || began_together)
     }
 
     /// Whether both have the very same kind and function.
@@ -105,12 +114,12 @@ mod tests {
     }
 
     #[test]
-    fn two_of_kind_function_and_onset_must_agree() {
+    fn two_functions_are_never_one_cost_because_they_rose_together() {
         let known = Trouble { callees: &["compile".to_owned()], ..trouble(Cost, "parse", 0) };
         for (other, is_same) in [
             (trouble(Cost, "parse", 50), true),
             (trouble(Cost, "compile", 50), true),
-            (trouble(Cost, "handle", 2), true),
+            (trouble(Cost, "handle", 0), false),
             (trouble(Holding, "parse", 1), true),
             (trouble(Cost, "render", 3), false),
             (trouble(Holding, "parse", 3), false),

@@ -97,6 +97,25 @@ fn put_cause_first(faults: &mut [Verdict]) {
     });
 }
 
+/// Splits the verdicts by their location, so that none of them stands for a trouble elsewhere. Those about the whole service join the
+/// first location.
+pub fn split_by_location(verdicts: Vec<Verdict>) -> Vec<Vec<Verdict>> {
+    let first = verdicts.iter().find_map(|verdict| verdict.extent.location.clone());
+    let mut locations = Vec::new();
+    let mut parts = Vec::<Vec<Verdict>>::new();
+    for verdict in verdicts {
+        let location = verdict.extent.location.clone().or_else(|| first.clone());
+        match locations.iter().position(|known| *known == location) {
+            Some(place) => parts[place].push(verdict),
+            None => {
+                locations.push(location);
+                parts.push(vec![verdict]);
+            }
+        }
+    }
+    parts
+}
+
 /// Lists the `ranked` verdicts that go on, the faults first. A fault that one of the `findings` explains comes last among the faults,
 /// because the start page also lists that finding.
 pub fn list_current<'a>(ranked: &'a [Verdict], findings: &[Finding]) -> Vec<&'a Verdict> {

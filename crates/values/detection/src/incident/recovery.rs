@@ -5,7 +5,7 @@
 use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
 use serde::{Deserialize, Serialize};
 
-use super::grid::{Grid, Pod};
+use super::grid::{Grid, Pod, PodId};
 use super::minutes::{list_known, list_runs};
 use super::verdict::{Symptom, Verdict};
 use crate::finding::{Ending, Finding, TroubleKind};
@@ -104,7 +104,7 @@ impl RecoveryTest {
             measurement: verdict.measure.kind.clone(),
             function: (goal == halfway && !is_of_total).then(|| verdict.cause.function.clone()),
             goal,
-            location: intervals.map(|[_, now]| now.pod.location.clone()),
+            location: verdict.extent.location.clone(),
             pods: verdict.pods.clone(),
             is_from_machines: verdict.is_from_machines,
             normal_ms: Some(verdict.span.until_ms + normal_after_ms),
@@ -132,11 +132,55 @@ impl RecoveryTest {
         }
     }
 
+    /// Returns when the trouble ended, after [`Self::judge`] has found the `ending`. That can be minutes before the check.
+    pub fn find_end_ms(&self, incident: &Finding, recent: RecentProfiles<'_>, ending: Ending) -> i64 {
+        let from_profiles = |grid: &Grid| {
+            let affected: Vec<_> =
+                grid.pods.iter().filter(|(id, _)| self.is_affected(id)).map(|(_, pod)| pod).collect();
+            let last = (0..grid.count_minutes()).rfind(|minute| match ending {
+                Ending::PodsGone => affected.iter().any(|pod| pod.is_profiled[*minute]),
+                _ => self.shows_trouble(&affected, *minute),
+            });
+            last.map(|minute| grid.to_span(minute..minute + 1).until_ms)
+        };
+        let end_ms = match (ending, recent.grid.and_then(from_profiles)) {
+            (Ending::NewNormal, _) => recent.until_ms,
+            (_, Some(end_ms)) => end_ms,
+            (Ending::PodsGone, None) => incident.seen_ms,
+            (Ending::Recovered, None) => recent.grid.map_or(incident.seen_ms, |grid| grid.span.from_ms),
+        };
+        end_ms.max(incident.since_ms)
+    }
+
+    fn is_affected(&self, id: &PodId) -> bool {
+        self.is_peer(id) && (self.pods.is_empty() || self.pods.contains(&id.name))
+    }
+
+    fn is_peer(&self, id: &PodId) -> bool {
+        self.location.as_ref().is_none_or(|location| *location == id.location)
+    }
+
+    /// Whether the `affected` pods missed the goal in one minute.
+    fn shows_trouble(&self, affected: &[&Pod], minute: usize) -> bool {
+        let cost = |pod: &&Pod| match &self.function {
+            Some(function) => pod.list_costs(function)[minute],
+            None => pod.totals[minute],
+        };
+        let mut costs = affected.iter().filter_map(cost);
+        let is_back_later = |pod: &&Pod| pod.is_profiled[minute..].contains(&true);
+        match self.goal {
+            Goal::Profiles => affected.iter().all(|pod| !pod.is_profiled[minute]) && affected.iter().any(is_back_later),
+            Goal::NoGaps => affected.iter().any(|pod| !pod.is_profiled[minute] && is_back_later(pod)),
+            Goal::Above(least) => costs.reduce(|sum, one| sum + one).is_some_and(|sum| sum < least),
+            Goal::Below(limit) => costs.any(|cost| cost >= limit),
+        }
+    }
+
     fn observe(&self, incident: &Finding, recent: RecentProfiles<'_>) -> RecoveryStatus {
         let pods = recent.grid.iter().flat_map(|grid| &grid.pods);
-        let peers = pods.filter(|(id, _)| self.location.as_ref().is_none_or(|location| *location == id.location));
+        let peers = pods.filter(|(id, _)| self.is_peer(id));
         let running: Vec<_> = peers.filter(|(_, pod)| pod.is_running()).collect();
-        let affected = running.iter().filter(|(id, _)| self.pods.is_empty() || self.pods.contains(&id.name));
+        let affected = running.iter().filter(|(id, _)| self.is_affected(id));
         let affected: Vec<_> = affected.map(|(_, pod)| *pod).collect();
         // Agents leave out an empty profile of waits, and the profiler of a machine leaves out an idle process.
         let is_absence_zero = self.is_from_machines && recent.is_tenant_heard

@@ -81,13 +81,18 @@ impl Grid {
     }
 
     /// Returns the verdict on the pods that are alive but have fallen idle.
-    pub fn describe_idle_pods(&self) -> Option<Verdict> {
+    pub fn describe_idle_pods(&self) -> Vec<Verdict> {
+        self.list_locations().into_iter().filter_map(|location| self.describe_idle_pods_in(location)).collect()
+    }
+
+    fn describe_idle_pods_in(&self, location: &[String]) -> Option<Verdict> {
         let stops =
             self.pods.iter().filter_map(|(id, pod)| Some((id, pod, pod.stop.filter(|stop| !stop.is_dead)?.minute)));
-        let idle: Vec<_> = stops.into_iter().collect();
+        let idle: Vec<_> = stops.filter(|(id, ..)| id.location == location).collect();
         let (_, pod, onset) = idle.iter().min_by_key(|(.., onset)| *onset)?;
         Some(Verdict {
             pods: idle.iter().map(|(id, ..)| id.name.clone()).collect(),
+            extent: self.to_extent(location, idle.len()),
             is_of_several: idle.len() > 1,
             before: median(list_known(&pod.totals[..*onset]))?,
             now: median(list_known(&pod.totals[*onset..]))?,

@@ -8,7 +8,7 @@ use super::rise::{FunctionHistory, Reference, Rise};
 use super::verdict::Verdict;
 use super::{COMPARED, MOST, NOTABLE, RECENT};
 
-/// For each kind of baseline, the stacks of this many pods are read.
+/// For each kind of baseline and each location, the stacks of this many pods are read.
 const JUDGED_PODS_MAX: usize = 2;
 
 /// One kind of measurement of a service, up to the moment that is judged.
@@ -46,12 +46,13 @@ pub(super) struct RisenFunction {
 }
 
 impl Suspicion {
-    /// Whether one of the `verdicts` in the same kind of measurement already blames this pod, or the code that has risen most in it.
+    /// Whether one of the `verdicts` in the same kind of measurement and location already blames this pod, or the code that has risen most in it.
     pub fn is_explained_by(&self, verdicts: &[Verdict]) -> bool {
         let least = MOST * self.functions[0].rise.excess();
         let has_most = |name: &String| self.functions.iter().any(|it| it.name == *name && it.rise.excess() >= least);
         let is_same_pod = |it: &Verdict| it.compared.as_ref().is_some_and(|(_, [_, now])| now.pod == self.now.pod);
-        verdicts.iter().any(|it| it.kind().is_fault() && (is_same_pod(it) || has_most(&it.cause.function)))
+        let mut here = verdicts.iter().filter(|it| it.extent.location.as_ref() == Some(&self.now.pod.location));
+        here.any(|it| it.kind().is_fault() && (is_same_pod(it) || has_most(&it.cause.function)))
     }
 }
 
@@ -73,8 +74,13 @@ impl History {
         for pods in outcome.risen.values() {
             let mut pods: Vec<_> = pods.iter().collect();
             pods.sort_by(|(_, left), (_, right)| right[0].rise.excess().total_cmp(&left[0].rise.excess()));
-            for (pod, functions) in pods.into_iter().take(JUDGED_PODS_MAX) {
-                suspicions.extend(self.describe(pod, functions.clone(), &outcome));
+            let mut judged = BTreeMap::<&[String], usize>::new();
+            for (pod, functions) in pods {
+                let count = judged.entry(&pod.location).or_default();
+                *count += 1;
+                if *count <= JUDGED_PODS_MAX {
+                    suspicions.extend(self.describe(pod, functions.clone(), &outcome));
+                }
             }
         }
         suspicions
@@ -109,7 +115,8 @@ impl History {
         for function in &mut functions {
             // A pod in which the function has risen far less does not have the same trouble.
             let least = NOTABLE * function.rise.excess();
-            let alike = outcome.excesses[function.name.as_str()].iter().filter(|(_, excess)| *excess >= least);
+            let risen = outcome.excesses[function.name.as_str()].iter();
+            let alike = risen.filter(|(other, excess)| other.location == pod.location && *excess >= least);
             function.pods = alike.map(|(pod, _)| (*pod).clone()).collect();
         }
         let RisenFunction { name, rise, .. } = &functions[0];
@@ -145,9 +152,15 @@ impl History {
 
     /// Returns by which factor the cost of `function`, or else the total, differs between the two intervals of a suspicion.
     pub(super) fn measure_growth(&self, suspicion: &Suspicion, function: Option<&str>) -> Option<f64> {
+        let [before, now] = self.measure_costs(suspicion, function)?;
+        (before > 0.0).then(|| now / before)
+    }
+
+    /// Returns the cost of `function`, or else the total, in the two intervals of a suspicion.
+    pub(super) fn measure_costs(&self, suspicion: &Suspicion, function: Option<&str>) -> Option<[f64; 2]> {
         let measure = |PodInterval { pod, span, .. }: &PodInterval| {
             [&self.today].into_iter().chain(&self.days).find_map(|grid| grid.measure_cost(pod, *span, function))
         };
-        Some(measure(&suspicion.now)? / measure(&suspicion.before).filter(|before| *before > 0.0)?)
+        Some([measure(&suspicion.before)?, measure(&suspicion.now)?])
     }
 }

@@ -5,44 +5,11 @@ use flamelake_readings::topic::ProfileCategory;
 
 use super::RECENT;
 use super::cause::Cause;
+use super::extent::Extent;
 use super::grid::{Grid, Measure, PodInterval};
 use super::lead_kind::LeadKind;
 use crate::finding::{Finding, FindingChart, Harm, Release, ReleaseVerdict, Trouble, TroubleKind};
-
-/// What has happened.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Symptom {
-    /// A function has outgrown the work.
-    Rise,
-    /// A function's memory or goroutines keep climbing.
-    Climb,
-    /// The profiles of some pods keep breaking off.
-    Breaks(Restarts),
-    /// The service sends nothing.
-    Silence,
-    /// The service or a pod does almost nothing.
-    Fall,
-    /// The total has grown, and no function is to blame.
-    MoreWork {
-        /// Whether all the costliest call sites grew about as much as the total.
-        is_even: bool,
-    },
-    /// One handler has grown, alike in what it calls.
-    BusierHandler,
-    /// A cost is fading, or the runtime of a new pod is starting.
-    WarmUp,
-}
-
-/// What is known of the breaks in the profiles of some pods.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Restarts {
-    /// The number of breaks in all these pods.
-    pub count: usize,
-    /// Whether most breaks are known to be restarts. Otherwise pushes may have failed.
-    pub are_certain: bool,
-    /// Whether a profiler has reported that its process ran out of memory.
-    pub is_out_of_memory: bool,
-}
+pub use crate::finding::{Restarts, Symptom};
 
 /// What a pod was compared with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +37,8 @@ pub struct Verdict {
     pub may_be_idle: bool,
     /// The code that it is in. Its function is empty if the verdict is about the total.
     pub cause: Cause,
+    /// Where the trouble is.
+    pub extent: Extent,
     /// The pods that have the trouble. Empty if most have it.
     pub pods: Vec<String>,
     /// The pods that have died meanwhile, and were not replaced.
@@ -114,6 +83,7 @@ impl Verdict {
             is_from_machines: grid.is_from_machines,
             may_be_idle: grid.suppression_hints.skips_idle_time,
             cause: Cause::default(),
+            extent: grid.to_whole_extent(),
             pods: Vec::new(),
             dead_pods: grid.list_dead_pods(onset),
             is_of_several: false,
@@ -194,19 +164,21 @@ impl Verdict {
         }
     }
 
-    /// Whether a regression, a leak or an outlier among the open `findings` accounts for this verdict.
+    /// Whether a regression, a leak or an outlier among the `findings` accounts for this verdict.
     pub fn is_told_by(&self, findings: &[Finding]) -> bool {
         let is_lasting = !self.is_spike || self.trouble_kind() == TroubleKind::Holding;
         is_lasting && findings.iter().any(|finding| self.to_trouble().is_explained_by(finding))
     }
 
-    /// Returns the open incident among a service's `findings` that is this verdict.
+    /// Returns the incident among a service's `findings` that is this verdict.
     pub fn find_incident<'a>(&self, findings: &'a [Finding]) -> Option<&'a Finding> {
         let is_same = |it: &&Finding| {
             let is_now = self.span.intersects(TimeRange::half_open(it.since_ms, it.seen_ms));
-            it.kind.is_incident() && it.to_trouble().is_same(self.to_trouble()) && is_now
+            let is_here =
+                it.environment.values().all(|value| self.extent.location.iter().flatten().any(|own| own == value));
+            it.kind.is_incident() && it.to_trouble().is_same(self.to_trouble()) && is_now && is_here
         };
-        findings.iter().find(is_same).filter(|_| self.is_ongoing && self.kind().is_fault())
+        findings.iter().find(is_same).filter(|_| self.kind().is_fault())
     }
 
     /// Takes the figures of the stored `incident` if both measure the same. They are up to a minute apart, but appear on one page.

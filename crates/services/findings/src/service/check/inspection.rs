@@ -118,7 +118,7 @@ impl Inspection<'_> {
     /// Adds the verdicts that report `findings` and resolve the service's other findings of this `kind`. A finding that was last seen after
     /// `until_ms`, the end of the checked range, is not resolved.
     fn replace(&self, kind: FindingKind, findings: Vec<Finding>, until_ms: i64, verdicts: &mut Vec<Verdict>) {
-        let is_gone = |old: &&Finding| old.seen_ms <= until_ms && findings.iter().all(|new| new.id != old.id);
+        let is_gone = |old: &&Finding| old.seen_ms <= until_ms && findings.iter().all(|new| new.id != old.key);
         let gone = self.unresolved(kind).map(|stored| &stored.finding).filter(is_gone);
         verdicts.extend(gone.map(|old| Verdict::recovered(old, until_ms)));
         verdicts.extend(findings.into_iter().map(Verdict::fault));
@@ -132,7 +132,12 @@ pub(super) fn judge_unseen(finding: &Finding, until_ms: i64) -> Option<Verdict> 
     let is_gone =
         !kind.is_incident() && finding.resolved_ms.is_none() && seen_ms.max(found_ms) + gone_after_ms < until_ms;
     // A verdict of the same check that has seen the finding makes this one outdated.
-    is_gone.then(|| Verdict::Over { id: finding.id.clone(), at_ms: seen_ms, ending: Ending::PodsGone })
+    is_gone.then(|| Verdict::Over {
+        id: finding.id.clone(),
+        at_ms: seen_ms,
+        ended_ms: seen_ms,
+        ending: Ending::PodsGone,
+    })
 }
 
 /// Whether a trouble began within the `window_ms` that a rule has read. If it shows from the start of that time, it may be far older.

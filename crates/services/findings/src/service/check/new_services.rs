@@ -11,6 +11,7 @@ use super::inspection::{ADVICE_EVERY_MS, Inspection, InspectionTrigger};
 use super::reader::select_service;
 use crate::scope::is_watched;
 use crate::service::FindingsService;
+use crate::service::keep::change::CheckSummary;
 
 /// The maximum numbers of tenants and of new services that one request checks, and the maximum time that it spends on them. The periodic
 /// check handles the rest.
@@ -71,7 +72,7 @@ impl FindingsService {
             }
         }
         if !verdicts.is_empty() {
-            self.commit(tenant, known, &verdicts, |_| ()).await?;
+            self.commit(tenant, known, &verdicts, CheckSummary::default()).await?;
         }
         Ok(())
     }

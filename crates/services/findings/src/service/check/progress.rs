@@ -5,10 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use async_trait::async_trait;
-use flamelake_api::roles::broadcast::{
-    ClusterBroadcastHandler, decode_cluster_message_from_json, encode_cluster_message_as_json,
-};
+use flamelake_api::roles::broadcast::encode_cluster_message_as_json;
 use flamelake_config::LimitsSource;
 use flamelake_model::{MINUTE_MS, StatusError, TenantId, TenantLife};
 use flamelake_runtime::clock::SharedClock;
@@ -17,12 +14,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::service::keep::document::{FindingsDocument, IncidentCheck};
 
-/// The other queriers ask once a minute, so they hear of each change.
+/// Remove in 0.10.0: the queriers of 0.8.0 ask once a minute, so they hear of each change.
 const CHANGE_REPORTED_MS: i64 = 90_000;
 
 /// A request from one querier to all queriers.
 #[derive(Serialize, Deserialize)]
-pub(super) enum PeerRequest {
+pub(crate) enum PeerRequest {
     /// Gets a [`PeerStatus`].
     #[serde(rename = "News")]
     Status,
@@ -36,7 +33,7 @@ pub(super) enum PeerRequest {
 pub(super) struct PeerStatus {
     /// Whether it has begun to check for incidents.
     pub(super) is_checking: bool,
-    /// The tenants whose documents it has just changed.
+    /// Remove in 0.10.0: the tenants whose documents it has just changed. A querier of 0.8.0 reads those again, and posts to their chats.
     pub(super) changed: BTreeSet<String>,
 }
 
@@ -60,15 +57,24 @@ pub(super) struct TenantProgress {
     pub(super) share: PeerProgress,
     /// The last delete before the check of the `share`.
     pub(super) last_delete: Option<String>,
-    /// The stored document without its history, and when it was read. `None` if it must be read again.
-    pub(super) known: Option<(Arc<FindingsDocument>, i64)>,
+    /// `None` if the document must be read again.
+    pub(super) known: Option<KnownDocument>,
     /// Whether an incident has not ended. The tenant is then checked even if it sends nothing.
     pub(super) is_troubled: bool,
     pub(super) changed_ms: Option<i64>,
 }
 
-/// How far this querier's checks have got. It answers the broadcasts of the topic `Checks`.
-pub struct CheckProgress {
+/// A copy of what the next check needs of the live document.
+#[derive(Clone, Debug)]
+pub(super) struct KnownDocument {
+    pub(super) document: Arc<FindingsDocument>,
+    pub(super) read_ms: i64,
+    /// Whether this querier owned the tenant then.
+    pub(super) is_owned: bool,
+}
+
+/// How far this querier's checks have got.
+pub(crate) struct CheckProgress {
     limits: Arc<dyn LimitsSource>,
     clock: SharedClock,
     state: Mutex<State>,
@@ -108,12 +114,22 @@ impl CheckProgress {
         self.state.lock().tenants.values().filter_map(|own| own.share.due_ms).min()
     }
 
-    /// Makes the next check read the documents of some tenants again.
-    pub(super) fn forget_documents(&self, is_outdated: impl Fn(&TenantId) -> bool) {
-        let mut state = self.state.lock();
-        for (_, own) in state.tenants.iter_mut().filter(|(life, _)| is_outdated(&life.tenant)) {
-            own.known = None;
-        }
+    /// Whether another querier's copy of an owned tenant's document has the newest `revision`.
+    pub(crate) fn is_current(&self, tenant: &TenantId, revision: u64) -> bool {
+        let mut own = self.of(tenant);
+        // The other querier has written the document itself, because it could not reach this one.
+        own.known.take_if(|known| known.document.revision < revision);
+        own.known.as_ref().is_some_and(|known| known.is_owned && known.document.revision == revision)
+    }
+
+    pub(crate) fn answer(&self, request: PeerRequest) -> Result<Vec<u8>, StatusError> {
+        Ok(match request {
+            PeerRequest::Status => encode_cluster_message_as_json(&self.report_status()),
+            PeerRequest::Share { tenant, last_delete } => {
+                let tenant = TenantId::parse(&tenant).map_err(|error| StatusError::from_error_with_code(&error))?;
+                encode_cluster_message_as_json(&self.report_share(&tenant, last_delete.as_ref()))
+            }
+        })
     }
 
     fn report_status(&self) -> PeerStatus {
@@ -130,7 +146,7 @@ impl CheckProgress {
         let life = self.limits.lives().current(tenant);
         let mut state = self.state.lock();
         let Some(own) = state.tenants.get_mut(&life) else { return PeerProgress::default() };
-        own.known.take_if(|(known, _)| known.erased.last() != last_delete);
+        own.known.take_if(|known| known.document.erased.last() != last_delete);
         let check = own.share.check.clone().filter(|_| own.last_delete.as_ref() == last_delete);
         PeerProgress { check, ..own.share.clone() }
     }
@@ -146,18 +162,5 @@ impl TenantProgress {
     pub(super) fn rest(&mut self) {
         self.share = PeerProgress { check: None, due_ms: None, ..self.share };
         self.known = None;
-    }
-}
-
-#[async_trait]
-impl ClusterBroadcastHandler for CheckProgress {
-    async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
-        Ok(match decode_cluster_message_from_json(request)? {
-            PeerRequest::Status => encode_cluster_message_as_json(&self.report_status()),
-            PeerRequest::Share { tenant, last_delete } => {
-                let tenant = TenantId::parse(&tenant).map_err(|error| StatusError::from_error_with_code(&error))?;
-                encode_cluster_message_as_json(&self.report_share(&tenant, last_delete.as_ref()))
-            }
-        })
     }
 }

@@ -13,6 +13,7 @@ use super::inspection::{Inspection, InspectionTrigger, judge_unseen};
 use super::reader::{ProfileReader, ServiceInventory, select_service};
 use crate::scope::{is_watched, oldest_ms};
 use crate::service::FindingsService;
+use crate::service::keep::change::CheckSummary;
 use crate::service::keep::document::{FindingsDocument, ServiceCounts, service_key};
 use crate::service::keep::verdict::Verdict;
 
@@ -44,7 +45,7 @@ impl FindingsService {
         let started = self.deps.clock.monotonic();
         let stored = self.store.load(tenant).await?;
         let known = self.without_expired(tenant, stored.clone());
-        self.publish(tenant, &known).await;
+        self.publish_read(tenant, &known).await;
         // The catalog is read after the document, so it has every delete that the document knows.
         self.refresh_catalog(tenant).await?;
         let until_ms = reader.now_ms - DELAY_MS;
@@ -66,21 +67,19 @@ impl FindingsService {
         let absent =
             known.findings.iter().map(|stored| &stored.finding).filter(|it| !services.contains_key(&it.service));
         verdicts.extend(absent.filter_map(|finding| judge_unseen(finding, until_ms)));
-        let finish = |document: &mut FindingsDocument| {
-            // Never move the time of the last check backwards, because a concurrent check may have got further. Also cap it at the present,
-            // in case the clock of an earlier writer was ahead.
-            document.watched_ms = document.watched_ms.max(Some(until_ms)).min(Some(reader.now_ms));
-            if let Some((service_counts, with_memory)) = &service_counts {
-                document.set_service_counts(*service_counts, with_memory);
-            }
-        };
+        let has_counts = service_counts.is_some();
+        let summary = CheckSummary { watched_ms: Some(until_ms), service_counts, ..CheckSummary::default() };
         // A longer round may have stored verdicts already.
         let is_calm = self.deps.clock.monotonic().saturating_sub(started) < STORE_EVERY
-            && is_only_progress(&stored, &verdicts, finish, reader.now_ms);
-        let document = if is_calm { stored } else { self.commit(tenant, &known, &verdicts, finish).await? };
+            && is_only_progress(&stored, &verdicts, &summary, reader.now_ms);
+        let mut document = stored;
+        if !is_calm {
+            self.commit(tenant, &known, &verdicts, summary).await?;
+            document = self.store.load(tenant).await?;
+        }
         let share = &mut self.progress.of(tenant).share;
         share.watched_ms = Some(until_ms);
-        share.counted_ms = service_counts.as_ref().map(|_| until_ms).or(share.counted_ms);
+        share.counted_ms = has_counts.then_some(until_ms).or(share.counted_ms);
         Ok(document)
     }
 
@@ -116,14 +115,7 @@ impl FindingsService {
         let services = reader.list_services(&service.map_or_else(Selector::all, select_service), span).await?;
         let service_counts = count_services(&reader, &services, span.until_ms).filter(|_| service.is_none());
         let (verdicts, failure) = self.inspect(&reader, &known, &services, span, InspectionTrigger::Refresh).await?;
-        let finish = |document: &mut FindingsDocument| {
-            if let Some((service_counts, with_memory)) = &service_counts
-                && document.service_counts.is_none_or(|old| old.until_ms <= service_counts.until_ms)
-            {
-                document.set_service_counts(*service_counts, with_memory);
-            }
-        };
-        self.commit(tenant, &known, &verdicts, finish).await?;
+        self.commit(tenant, &known, &verdicts, CheckSummary { service_counts, ..CheckSummary::default() }).await?;
         failure.map_or(Ok(()), Err)
     }
 
@@ -157,7 +149,7 @@ impl FindingsService {
                 });
             }
             if !verdicts.is_empty() && clock.monotonic().saturating_sub(stored_at) >= STORE_EVERY {
-                self.commit(tenant, known, &std::mem::take(&mut verdicts), |_| ()).await?;
+                self.commit(tenant, known, &std::mem::take(&mut verdicts), CheckSummary::default()).await?;
                 stored_at = clock.monotonic();
             }
         }
@@ -166,15 +158,10 @@ impl FindingsService {
 }
 
 /// Whether a round changes nothing but the time up to which the tenant is checked, and the `stored` time is still recent.
-fn is_only_progress(
-    stored: &FindingsDocument,
-    verdicts: &[Verdict],
-    finish: impl Fn(&mut FindingsDocument),
-    now_ms: i64,
-) -> bool {
+fn is_only_progress(stored: &FindingsDocument, verdicts: &[Verdict], summary: &CheckSummary, now_ms: i64) -> bool {
     let mut changed = stored.clone();
     changed.apply(verdicts, now_ms);
-    finish(&mut changed);
+    changed.apply_summary(summary, now_ms);
     changed.watched_ms = stored.watched_ms;
     if let Some((new, old)) = changed.service_counts.as_mut().zip(stored.service_counts) {
         new.until_ms = old.until_ms;

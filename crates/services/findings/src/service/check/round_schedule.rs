@@ -17,6 +17,7 @@ use super::round::{DELAY_MS, LATE_MS};
 use crate::metrics::OpenCounts;
 use crate::scope::is_watched;
 use crate::service::FindingsService;
+use crate::service::keep::change::CheckSummary;
 use crate::service::keep::document::FindingsDocument;
 
 /// A tenant that has sent no profiles for an hour is checked for new ones only this often.
@@ -130,8 +131,8 @@ impl FindingsService {
             let watched =
                 known.findings.iter().map(|stored| &stored.finding).filter(|it| is_watched(&limits, &it.service));
             let verdicts: Vec<_> = watched.filter_map(|finding| judge_unseen(finding, now_ms)).collect();
-            let document = self.commit(tenant, &known, &verdicts, |_| ()).await?;
-            let document = self.remove_overdue(tenant, document).await?;
+            self.commit(tenant, &known, &verdicts, CheckSummary::default()).await?;
+            let document = self.remove_overdue(tenant, self.store.load(tenant).await?).await?;
             self.note(tenant, notes, &document);
         }
         Ok(())

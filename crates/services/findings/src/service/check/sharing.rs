@@ -1,33 +1,30 @@
 //! Shares the services of a tenant among the queriers, and joins what they know (docs/design/findings.md#sharing-a-tenant).
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use flamelake_api::roles::broadcast::ClusterBroadcastTopic;
 use flamelake_model::{MINUTE_MS, StatusError, TenantId};
 use flamelake_readings::reading::QueryResultCaveat;
-use parking_lot::Mutex;
 
 use super::ingestion_health::find_listening_start_ms;
-use super::progress::{PeerProgress, PeerRequest, PeerStatus};
+use super::progress::{KnownDocument, PeerProgress, PeerRequest, PeerStatus};
 use crate::scope::is_watched;
 use crate::service::FindingsService;
 use crate::service::keep::apply::RETURN_MS;
 use crate::service::keep::document::{FindingsDocument, IncidentCheck};
+use crate::service::keep::request::OwnerRequest;
 
 /// The start page says that the check is behind if a minute has waited for this long after its end.
 const BEHIND_MS: i64 = 3 * MINUTE_MS;
+/// A tenant's document is read again after this time, because a compactor changes it without the owner.
+const RELOAD_EVERY_MS: i64 = 30 * MINUTE_MS;
 
-/// The last known state of the other queriers.
+/// What this querier has learned of the others.
 #[derive(Debug, Default)]
-pub(crate) struct Peers(Mutex<PeerState>);
-
-#[derive(Debug, Default)]
-struct PeerState {
-    /// The queriers that have answered.
-    names: BTreeSet<String>,
+pub(crate) struct Peers {
     /// Whether another querier was checking when this one started. If so, this start is not a gap of the server.
-    has_joined: bool,
+    has_joined: AtomicBool,
 }
 
 impl FindingsService {
@@ -36,32 +33,39 @@ impl FindingsService {
         let answers =
             self.deps.members.broadcast::<PeerStatus>(ClusterBroadcastTopic::Checks, &PeerRequest::Status).await;
         let has_joined = answers.iter().any(|answer| answer.result.as_ref().is_ok_and(|status| status.is_checking));
-        self.peers.0.lock().has_joined = has_joined;
+        self.peers.has_joined.store(has_joined, Ordering::Relaxed);
         has_joined
     }
 
     /// Returns since when the server has listened to a tenant without a gap, if there was one.
     pub(crate) fn find_listening_start_ms(&self, known: &FindingsDocument) -> Option<i64> {
-        find_listening_start_ms(known, if self.peers.0.lock().has_joined { i64::MIN } else { self.started_ms })
+        let has_joined = self.peers.has_joined.load(Ordering::Relaxed);
+        find_listening_start_ms(known, if has_joined { i64::MIN } else { self.started_ms })
     }
 
-    /// Asks all queriers, once for all tenants, which documents they have changed.
-    pub(super) async fn poll_peers(&self) {
-        let answers =
-            self.deps.members.broadcast::<PeerStatus>(ClusterBroadcastTopic::Checks, &PeerRequest::Status).await;
-        let names: BTreeSet<_> = answers.iter().filter(|it| it.result.is_ok()).map(|it| it.member.clone()).collect();
-        let mut peers = self.peers.0.lock();
-        // A querier that has gone may have stored incidents, and sent none of them.
-        let has_lost_one = !peers.names.is_subset(&names);
-        peers.names = names;
-        drop(peers);
-        let is_alone = answers.len() == 1;
-        let changed: BTreeSet<_> =
-            answers.into_iter().filter_map(|it| it.result.ok()).flat_map(|it| it.changed).collect();
-        self.progress.forget_documents(|tenant| has_lost_one || !is_alone && changed.contains(tenant.as_str()));
+    /// Returns the tenant's document, from memory if that copy is current.
+    pub(super) async fn find_known(&self, tenant: &TenantId) -> Result<Arc<FindingsDocument>, StatusError> {
+        let kept = self.progress.of(tenant).known.clone();
+        if let Some(known) = kept
+            && self.is_current(tenant, &known).await
+        {
+            return Ok(known.document);
+        }
+        Ok(self.publish_read(tenant, &self.load_retained(tenant).await?).await)
     }
 
-    /// Tells the other queriers that the tenant's document has changed.
+    /// The owner has made every change itself, and the other queriers ask it. A new owner may find notifications that are not sent yet.
+    async fn is_current(&self, tenant: &TenantId, known: &KnownDocument) -> bool {
+        let is_recent = (self.now_ms() - known.read_ms).abs() < RELOAD_EVERY_MS;
+        // Remove in 0.10.0: a querier of 0.8.0 writes the document itself.
+        if !is_recent || known.is_owned != (self.deps.owns)(tenant) || self.deps.peers.has_previous_querier() {
+            return false;
+        }
+        let request = OwnerRequest::IsCurrent { tenant: tenant.to_string(), revision: known.document.revision };
+        self.ask_owner(tenant, &request).await.is_none_or(|answer| answer.unwrap_or(false))
+    }
+
+    /// Remove in 0.10.0: tells the queriers of 0.8.0 that the tenant's document has changed.
     pub(crate) fn announce_change(&self, tenant: &TenantId) {
         self.progress.of(tenant).changed_ms = Some(self.now_ms());
     }
@@ -71,10 +75,11 @@ impl FindingsService {
         let now_ms = self.now_ms();
         let limits = self.deps.limits.for_tenant(tenant);
         let known = Arc::new(without_history(document.clone(), now_ms));
+        let is_owned = (self.deps.owns)(tenant);
         let mut own = self.progress.of(tenant);
         own.is_troubled =
             document.list_incidents().any(|it| !it.has_ended(now_ms) && is_watched(&limits, &it.finding.service));
-        own.known = Some((Arc::clone(&known), now_ms));
+        own.known = Some(KnownDocument { document: Arc::clone(&known), read_ms: now_ms, is_owned });
         known
     }
 
@@ -124,6 +129,7 @@ fn without_history(mut document: FindingsDocument, now_ms: i64) -> FindingsDocum
     // Only a rise that began with a version is blamed on it, and the detector sees no further back.
     document.releases.retain(|stored| stored.release.since_ms + 2 * RETURN_MS > now_ms);
     document.leak_coverage.clear();
+    document.silences.clear();
     document.firings.clear();
     document
 }

@@ -1,10 +1,12 @@
-//! Stores a change of a tenant's findings, and passes it on to the metrics and the receivers.
+//! Stores the results of a check, and passes a tenant's newest findings on to the metrics and the receivers.
 
 use std::sync::Arc;
 
 use flamelake_detection::finding::Finding;
 use flamelake_model::{StatusError, TenantId};
+use tracing::warn;
 
+use super::change::{Change, CheckSummary};
 use super::document::FindingsDocument;
 use super::verdict::Verdict;
 use crate::scope::is_watched;
@@ -17,39 +19,32 @@ impl FindingsService {
         tenant: &TenantId,
         known: &FindingsDocument,
         verdicts: &[Verdict],
-        finish: impl Fn(&mut FindingsDocument),
-    ) -> Result<FindingsDocument, StatusError> {
-        let change = |document: &mut FindingsDocument| {
-            // Profiles were deleted after this check began. Its results may contain names from those profiles, so they must not be stored.
-            if document.erased.last() != known.erased.last() {
-                return Err(StatusError::unavailable(
-                    "the results of the analysis for problems such as regressions and leaks were discarded, because some of the tenant's profiles were deleted while it ran. Try again",
-                ));
-            }
-            document.apply(verdicts, self.now_ms());
-            finish(document);
-            Ok(())
-        };
-        self.change_findings(tenant, change).await
+        summary: CheckSummary,
+    ) -> Result<(), StatusError> {
+        let last_delete = known.erased.last().cloned();
+        let change = Change::Check { last_delete, verdicts: verdicts.to_vec(), summary: Box::new(summary) };
+        self.submit(tenant, change).await.map(drop)
     }
 
-    /// Changes the newest findings, and returns them.
-    pub(crate) async fn change_findings(
-        &self,
-        tenant: &TenantId,
-        change: impl Fn(&mut FindingsDocument) -> Result<(), StatusError>,
-    ) -> Result<FindingsDocument, StatusError> {
-        let (document, ()) = self.store.change(tenant, change).await?;
-        self.announce_change(tenant);
-        self.publish(tenant, &self.without_expired(tenant, document.clone())).await;
-        Ok(document)
+    /// Like [`Self::publish`] for findings that were just read. An owner that has just got the tenant also takes it over.
+    pub(crate) async fn publish_read(&self, tenant: &TenantId, retained: &FindingsDocument) -> Arc<FindingsDocument> {
+        let known = self.publish(tenant, retained).await;
+        if (self.must_take_over(tenant, retained) || self.must_move_ended(tenant, retained))
+            && let Err(error) = self.write(tenant, Change::Upkeep).await
+        {
+            warn!(%tenant, %error, "cannot save the tenant's findings; will retry");
+        }
+        known
     }
 
-    /// Passes the newest findings on, also if another querier has stored them. Returns what the check for incidents needs of them.
-    pub(crate) async fn publish(&self, tenant: &TenantId, retained: &FindingsDocument) -> Arc<FindingsDocument> {
+    /// Passes the newest findings on. Only the owner sends them. Returns what the check for incidents needs of them.
+    pub(super) async fn publish(&self, tenant: &TenantId, retained: &FindingsDocument) -> Arc<FindingsDocument> {
         self.update_open_gauge(tenant, retained);
         let known = self.remember(tenant, retained);
-        Box::pin(self.queue_notifications(tenant, retained)).await;
+        if (self.deps.owns)(tenant) {
+            self.rankings.update(tenant, retained, self.now_ms());
+            Box::pin(self.queue_notifications(tenant, retained)).await;
+        }
         known
     }
 

@@ -1,18 +1,21 @@
-//! The stored document with a tenant's findings and releases (docs/formats/documents.md#findings).
+//! The *live document*, with a tenant's findings and releases (docs/formats/documents.md#findings).
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_detection::finding::{Dismissal, Finding, FindingKind, FindingState, Release};
+use flamelake_detection::finding::{Finding, FindingKind, FindingState, Release};
 use flamelake_detection::overview::Badge;
 use flamelake_detection::watch::LeakDetectionSensitivity;
 use flamelake_model::MINUTE_MS;
 use flamelake_readings::reading::QueryResultCaveat;
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::Xxh3;
 
 use super::firing::FiringAlert;
+use super::history::HistoryIndex;
+pub(crate) use super::key::finding_id;
 use super::life::StoredFinding;
+use super::ownership::Owner;
+use super::silence::Silence;
 use crate::metrics::OpenCounts;
 
 /// The maximum number of incidents, other findings and releases that are stored per tenant. Above a limit, the oldest entries are dropped.
@@ -27,6 +30,11 @@ const CURRENT_MS: i64 = 15 * MINUTE_MS;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct FindingsDocument {
+    /// Counts the writes, so that a querier can ask the owner whether its copy is current.
+    pub(crate) revision: u64,
+    /// The querier that may post to the tenant's chats.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) owner: Option<Owner>,
     /// The time up to which the periodic checks have examined the tenant's profiles, in Unix milliseconds. A check that a client requests
     /// does not advance it.
     pub(crate) watched_ms: Option<i64>,
@@ -38,13 +46,16 @@ pub(crate) struct FindingsDocument {
     /// Stored as a field of [`VersionedDocument`](super::stored_form::VersionedDocument).
     #[serde(skip)]
     pub(crate) findings: Vec<StoredFinding>,
-    /// The dismissals of whole services, by the service's name.
+    /// Says which times have episodes in the history.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) history: Option<HistoryIndex>,
+    /// The dismissals in force, by the name of their service.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) dismissals: BTreeMap<String, Dismissal>,
+    pub(crate) silences: BTreeMap<String, Vec<Silence>>,
     /// The team's own alerts of the last day, the oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) firings: Vec<FiringAlert>,
-    /// For each chat to which a querier is posting, the time until which no other querier may.
+    /// Remove in 0.10.0: for each chat to which a querier of 0.8.0 is posting, the time until which no other querier may.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) claims: BTreeMap<String, i64>,
     /// For each receiver or replica whose last request has failed, the reason.
@@ -72,9 +83,6 @@ pub(crate) struct IncidentCheck {
     pub(crate) failed: usize,
     /// The harmless reasons for a higher cost, such as more traffic.
     pub(crate) notes: Vec<Badge>,
-    /// The [`service_key`] of each service that has failed, or whose new profiles are late or refused.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) unjudged: BTreeSet<String>,
     /// Why some absences of profiles are not incidents.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "excuses")]
@@ -91,7 +99,6 @@ impl IncidentCheck {
     /// Adds the check of another querier's services.
     pub(crate) fn join(mut self, other: Self) -> Self {
         self.notes.extend(other.notes);
-        self.unjudged.extend(other.unjudged);
         for suppression in other.suppressions {
             self.suppressions.extend((!self.suppressions.contains(&suppression)).then_some(suppression));
         }
@@ -125,17 +132,6 @@ pub(crate) struct StoredRelease {
     pub(crate) next_ms: Option<i64>,
     /// The number of attempts to judge the release that failed because of a query error.
     pub(crate) failures: u32,
-}
-
-/// Returns the id of the finding of this kind about `subject`, such as a version or a function.
-pub(crate) fn finding_id(kind: FindingKind, service: &str, subject: &str) -> String {
-    let mut hash = Xxh3::new();
-    for part in [kind.name(), service, subject] {
-        hash.update(part.as_bytes());
-        // Separate the parts with a byte that never occurs in UTF-8, so that `("ab", "c")` and `("a", "bc")` hash differently.
-        hash.update(&[0xff]);
-    }
-    format!("{:016x}", hash.digest())
 }
 
 /// Returns a hash of a service's name. It is stored instead of the name, because names must be removed when the service's profiles are
@@ -190,6 +186,10 @@ impl FindingsDocument {
         self.firings.retain(|firing| !is_dropped(firing.received_ms));
         self.incident_check.take_if(|check| is_dropped(check.until_ms));
         self.releases.retain(|stored| !is_dropped(stored.release.since_ms));
+        if let Some(history) = &mut self.history {
+            history.days.retain(|day_ms| !is_dropped(*day_ms));
+        }
+        self.history.take_if(|history| history.days.is_empty());
     }
 
     /// Sorts the findings and releases, and drops those above the maximum number of entries.
@@ -221,7 +221,8 @@ impl FindingsDocument {
         let has_names = |check: &&IncidentCheck| !check.notes.is_empty() || !check.suppressions.is_empty();
         let notes = self.incident_check.iter().filter(has_names).map(|check| check.until_ms);
         let firings = self.firings.iter().map(|firing| firing.received_ms);
-        self.findings.iter().map(StoredFinding::age_ms).chain(releases).chain(notes).chain(firings)
+        let days = self.history.iter().flat_map(|history| history.days.iter().copied());
+        self.findings.iter().map(StoredFinding::age_ms).chain(days).chain(releases).chain(notes).chain(firings)
     }
 
     /// Counts the open findings that `is_counted` accepts. An incident that another finding explains does not count.

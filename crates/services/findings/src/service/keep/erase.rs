@@ -5,9 +5,23 @@ use flamelake_detection::finding::{FindingKind, ReleaseVerdict};
 use flamelake_detection::watch::{REGRESSION_LOOKBACK_MS, RELEASE_OBSERVATION_MIN_MS};
 
 use super::document::{FindingsDocument, StoredRelease, finding_id};
+use super::life::StoredFinding;
 
 /// The document keeps the ids of this many deletes.
 const ERASED_MAX: usize = 256;
+
+/// Whether an entry about the time from `from_ms` to `until_ms` may be derived from deleted profiles.
+fn is_hit(deleted: &DeletedProfiles, service: &str, from_ms: i64, until_ms: i64) -> bool {
+    // An entry is also derived from the earlier profiles with which it was compared.
+    let compared_from_ms = from_ms - REGRESSION_LOOKBACK_MS - RELEASE_OBSERVATION_MIN_MS;
+    deleted.concerns(service) && deleted.range.start().0 <= until_ms && compared_from_ms <= deleted.range.end().0
+}
+
+/// Drops the findings that may be derived from deleted profiles.
+pub(super) fn erase_findings(findings: &mut Vec<StoredFinding>, deleted: &DeletedProfiles) {
+    findings
+        .retain(|StoredFinding { finding, .. }| !is_hit(deleted, &finding.service, finding.since_ms, finding.seen_ms));
+}
 
 impl FindingsDocument {
     /// Drops every finding and release that may be derived from deleted profiles. These entries do not record all labels of their profiles,
@@ -16,17 +30,16 @@ impl FindingsDocument {
         if self.erased.contains(&deleted.id) {
             return;
         }
-        // A finding or release is also derived from earlier profiles, with which it was compared.So extend its time range into the past.
-        let is_hit = |service: &str, from_ms: i64, until_ms: i64| {
-            deleted.concerns(service)
-                && deleted.range.start().0 <= until_ms
-                && from_ms - REGRESSION_LOOKBACK_MS - RELEASE_OBSERVATION_MIN_MS <= deleted.range.end().0
-        };
-        self.findings
-            .retain(|stored| !is_hit(&stored.finding.service, stored.finding.since_ms, stored.finding.seen_ms));
-        self.firings.retain(|it| !is_hit(&it.service, it.received_ms, it.received_ms));
-        self.dismissals
-            .retain(|service, it| !(deleted.selects_whole(service) && is_hit(service, it.since_ms, it.since_ms)));
+        let is_hit = |service: &str, from_ms: i64, until_ms: i64| is_hit(deleted, service, from_ms, until_ms);
+        erase_findings(&mut self.findings, deleted);
+        self.firings.retain(|firing| {
+            let read = firing.find_time_read();
+            !is_hit(&firing.subject.service, read.from_ms, read.until_ms)
+        });
+        for (service, silences) in self.silences.iter_mut().filter(|(service, _)| deleted.selects_whole(service)) {
+            silences.retain(|it| !is_hit(service, it.dismissal.since_ms, it.dismissal.since_ms));
+        }
+        self.silences.retain(|_, silences| !silences.is_empty());
         // A receiver's answer can quote what it was sent.
         for reason in self.failures.values_mut() {
             "its last request failed".clone_into(reason);

@@ -1,9 +1,12 @@
 //! Applies the retention to findings and releases (docs/design/findings.md#deletes-and-retention). Like profiles, they are hidden at once,
 //! and removed after a grace period. So they return if a mistyped retention is corrected.
 
+use std::collections::BTreeSet;
+
 use flamelake_catalog::{BlockRemovalCondition, CleanupOnset, Ulid};
 use flamelake_model::{StatusError, TenantId};
 
+use super::change::Change;
 use super::document::FindingsDocument;
 use crate::scope::oldest_ms;
 use crate::service::FindingsService;
@@ -60,14 +63,35 @@ impl FindingsService {
             return Ok(document);
         }
 
-        let remove = |document: &mut FindingsDocument| {
-            document.drop_by_time(|time_ms| overdue.contains_key(&to_id(time_ms)));
-            Ok(())
-        };
-        let (document, ()) = self.store.change(tenant, remove).await?;
+        let times: BTreeSet<_> =
+            document.list_times().filter(|time_ms| overdue.contains_key(&to_id(*time_ms))).collect();
+        let days = document.history.iter().flat_map(|history| &history.days);
+        if let Some(day_ms) = days.filter(|day_ms| times.contains(day_ms)).max() {
+            self.store.expire_history(tenant, *day_ms).await?;
+        }
+        self.submit(tenant, Change::Expire(times)).await?;
         // Older stored versions of the document still contain the removed entries.
-        self.store.delete_states(tenant, 1).await?;
-        Ok(document)
+        self.store.delete_old_versions(tenant).await?;
+        self.store.load(tenant).await
+    }
+
+    /// Adds the unexpired episodes of the history to a live `document`, for a reader.
+    pub(crate) async fn add_history(
+        &self,
+        tenant: &TenantId,
+        document: &mut FindingsDocument,
+    ) -> Result<(), StatusError> {
+        if document.history.is_none() {
+            return Ok(());
+        }
+        let retained_from_ms = self.retained_from_ms(tenant);
+        let mut ended = self.store.load_history(tenant).await?.findings;
+        // An episode is in both documents while it moves.
+        let live: BTreeSet<_> = document.findings.iter().map(|stored| &stored.finding.id).collect();
+        ended.retain(|stored| stored.age_ms() >= retained_from_ms && !live.contains(&stored.finding.id));
+        document.findings.append(&mut ended);
+        document.settle(self.now_ms());
+        Ok(())
     }
 
     /// Stops measuring the tenant's grace periods, because another process is now responsible for it.

@@ -6,9 +6,9 @@ use flamelake_detection::watch::RegressionOnset;
 use serde::{Deserialize, Serialize};
 
 /// A trouble that the profiles show.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Fault {
-    /// The figures. An incident has no id yet. `resolved_ms` is set if the profiles also show the recovery.
+    /// The figures. An incident has no key yet, and another finding has its key as `id`. `resolved_ms` is set if the profiles also show the recovery.
     pub(crate) finding: Finding,
     pub(crate) detector_state: DetectorState,
 }

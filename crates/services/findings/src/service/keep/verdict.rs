@@ -2,12 +2,13 @@
 
 use flamelake_detection::finding::{Ending, Finding};
 use flamelake_detection::watch::LeakDetectionSensitivity;
+use serde::{Deserialize, Serialize};
 
 use super::document::StoredRelease;
 use super::fault::{DetectorState, Fault};
 
 /// One result of checking a service. A check that could not look gives no verdict.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Verdict {
     Fault(Box<Fault>),
     /// The trouble of a finding still shows, and there are no new figures.
@@ -15,9 +16,11 @@ pub(crate) enum Verdict {
         id: String,
         at_ms: i64,
     },
+    /// The profiles up to `at_ms` show that the trouble was over at `ended_ms`.
     Over {
         id: String,
         at_ms: i64,
+        ended_ms: i64,
         ending: Ending,
     },
     Release(Box<StoredRelease>),
@@ -31,6 +34,6 @@ impl Verdict {
     }
 
     pub(crate) fn recovered(finding: &Finding, at_ms: i64) -> Self {
-        Self::Over { id: finding.id.clone(), at_ms, ending: Ending::Recovered }
+        Self::Over { id: finding.id.clone(), at_ms, ended_ms: at_ms, ending: Ending::Recovered }
     }
 }

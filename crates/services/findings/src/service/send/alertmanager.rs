@@ -13,11 +13,13 @@ use tracing::warn;
 
 use super::notification::{EXPIRY_MS, PendingNotification, ReceiverView, repeat_end_for_ms};
 use super::post::Failure;
-use super::receipt::{Delivery, HARM_LABEL, Receipt};
+use super::receipt::TenantReceipt;
 use super::receiver::{Address, Receiver};
 use super::round::{Pause, SendRound, run_in_batches};
-use super::row::Row;
+use super::row::{NAME_CHARS_MAX, Row, shorten};
 use crate::service::FindingsService;
+use crate::service::keep::delivery::{Delivery, HARM_LABEL};
+use crate::service::keep::key::find_key_function;
 
 pub(crate) const ALERT_NAME: &str = "FlamelakeFinding";
 /// Maximum number of alerts in one request, as in Prometheus.
@@ -94,7 +96,7 @@ impl AlertSender {
         }
         // A receipt that fails is made again at the next repeat.
         run_in_batches(receipts.iter().map(|receipt| receipt.store(service)).collect::<Vec<_>>()).await;
-        // Any querier sends the change that it has made, but only the tenant's owner repeats it.
+        // The new owner of a tenant repeats its alerts.
         if !is_failing {
             self.tenants.retain(|tenant, _| !tenants.contains(tenant) || (service.deps.owns)(tenant));
         }
@@ -174,21 +176,25 @@ impl TenantAlerts {
     }
 
     /// Returns `None` if the document already has all that the receipt would say, as after most repeats.
-    fn into_receipt(self, tenant: &TenantId, outcome: &Result<(), Failure>) -> Option<Receipt> {
+    fn into_receipt(self, tenant: &TenantId, outcome: &Result<(), Failure>) -> Option<TenantReceipt> {
         let is_known = match outcome {
             Ok(()) => self.deliveries.is_empty() && self.stored_failure.is_none(),
             Err(_) => self.stored_failure.is_some(),
         };
         let outcome = outcome.as_ref().map(|()| self.deliveries).map_err(|failure| failure.reason.clone());
-        (!is_known).then(|| Receipt { tenant: tenant.clone(), receiver: self.receiver, outcome })
+        (!is_known).then(|| TenantReceipt::new(tenant.clone(), self.receiver, outcome))
     }
 }
 
-/// The Prometheus operator routes and inhibits by `namespace`, whatever the agent has called that label.
+/// Returns the labels of the finding's key, and those for routing. The Prometheus operator routes and inhibits by `namespace`, whatever the
+/// agent has called that label.
 pub(super) fn choose_own_labels(finding: &Finding) -> AlertLabels {
     let mut labels = finding.labels.clone();
     let namespace = WellKnownLabelKind::Namespace.label_names().iter().find_map(|name| finding.labels.get(*name));
     labels.extend(namespace.map(|namespace| ("namespace".to_owned(), namespace.clone())));
+    labels.insert("trouble".to_owned(), finding.trouble.name().to_owned());
+    let function = find_key_function(finding);
+    labels.extend((!function.is_empty()).then(|| ("function".to_owned(), shorten(function, NAME_CHARS_MAX))));
     labels.extend(finding.harm.map(|harm| (HARM_LABEL.to_owned(), harm.name().to_owned())));
     labels
 }
@@ -215,7 +221,7 @@ impl Alert {
             "startsAt": format_rfc_3339(self.starts_ms.min(now_ms).min(ends_ms)),
             "endsAt": format_rfc_3339(ends_ms),
         });
-        if let Some(details) = &self.row.details {
+        if let Some(details) = self.row.details.first() {
             alert["annotations"]["description"] = details.as_str().into();
         }
         if let Some(link) = &self.row.link {

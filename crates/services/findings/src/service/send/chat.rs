@@ -1,30 +1,29 @@
-//! Sends a chat one message with the pending notifications of all its tenants. A chat shows every repeat, so the sender claims, posts,
-//! and then stores the notification log (docs/design/life.md#sending).
+//! Sends a chat one message with the pending notifications of all its tenants. A chat shows every repeat, so only the querier that a
+//! tenant's document names as its owner posts, and it then stores the notification log (docs/design/life.md#sending).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use flamelake_model::{MINUTE_MS, StatusError, TenantId};
+use flamelake_model::{StatusError, TenantId};
 use tracing::warn;
 
 use super::message::{Entry, Message};
 use super::notification::ReceiverView;
 use super::post::Failure;
-use super::receipt::Receipt;
+use super::receipt::TenantReceipt;
 use super::receiver::{Address, Receiver};
 use super::round::{SendRound, run_in_batches};
 use crate::service::FindingsService;
+use crate::service::keep::change::Change;
 use crate::service::keep::document::FindingsDocument;
 
-/// A claim outlasts a request that times out, and one retry of its receipt.
-const CLAIM_MS: i64 = 2 * MINUTE_MS;
 /// Mattermost takes 16,383 characters, and Slack cuts a message at 40,000.
 const LENGTH_MAX: usize = 16_000;
 /// Discord takes 2,000 characters, which is the lowest limit among the chats that take Slack's format.
 const LENGTH_MIN: usize = 2_000;
 /// The pause before a shorter message is tried. Slack allows one request a second.
 const SHORTER_AFTER: Duration = Duration::from_secs(1);
-/// The pause after a round in which the bucket failed, or another querier had the claim.
+/// The pause after a round in which the bucket failed, or a tenant was being handed over.
 const BLOCKED_PAUSE: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
@@ -32,7 +31,7 @@ pub(super) struct ChatSender {
     /// The length that the chat is expected to accept.
     length_max: usize,
     /// The receipts that the bucket has not taken yet. Their tenants get no message until it has.
-    receipts: Vec<Receipt>,
+    receipts: Vec<TenantReceipt>,
 }
 
 /// One tenant at one chat.
@@ -40,6 +39,14 @@ pub(super) struct ChatSender {
 struct TenantChat<'a> {
     service: &'a FindingsService,
     tenant: &'a TenantId,
+}
+
+/// What this querier may post for one tenant.
+enum Pending {
+    Nothing,
+    /// The previous owner may still be posting.
+    Later,
+    Entries(Box<Receiver>, Vec<Entry>),
 }
 
 impl Default for ChatSender {
@@ -59,13 +66,9 @@ impl ChatSender {
         self.store_receipts(service, &mut round).await;
         tenants.retain(|tenant| !round.unfinished.contains(tenant));
 
-        // Only the tenants that fit into the message are claimed, because a claim costs two writes.
         let (mut receivers, pending) = read_pending(service, address, &tenants, &mut round).await;
-        let draft = Message::compose(pending, self.length_max);
-        round.unfinished.extend(draft.rest.iter().map(|entry| entry.tenant.clone()));
-        receivers.retain(|tenant, _| draft.entries.iter().any(|entry| entry.tenant == *tenant));
-        let waiting_elsewhere = draft.rest.iter().filter(|entry| !receivers.contains_key(&entry.tenant)).count();
-        let message = Message::compose(claim_pending(service, &mut receivers, &mut round).await, self.length_max);
+        let message = Message::compose(pending, self.length_max);
+        receivers.retain(|tenant, _| message.entries.iter().any(|entry| entry.tenant == *tenant));
         round.unfinished.extend(message.rest.iter().map(|entry| entry.tenant.clone()));
         if message.entries.is_empty() {
             round.pause =
@@ -73,7 +76,7 @@ impl ChatSender {
             return round;
         }
 
-        let text = message.write(waiting_elsewhere);
+        let text = message.write();
         let outcome = service.post_findings(address, &Message::to_body(&text), message.entries.len()).await;
         round.pause = if self.learn_limit(&text, &outcome) { SHORTER_AFTER } else { service.outbox.pace };
         for (tenant, receiver) in receivers {
@@ -81,7 +84,7 @@ impl ChatSender {
             let outcome = outcome.as_ref().map(|()| own.collect()).map_err(|failure| failure.reason.clone());
             // The finding may have ended during the request, when the check could not know that the chat needs its end.
             round.unfinished.insert(tenant.clone());
-            self.receipts.push(Receipt { tenant, receiver, outcome });
+            self.receipts.push(TenantReceipt::new(tenant, receiver, outcome));
         }
         self.store_receipts(service, &mut round).await;
         SendRound { outcome: Some(outcome), ..round }
@@ -116,11 +119,12 @@ async fn read_pending(
     let mut pending = Vec::new();
     for (tenant, read) in tenants.iter().zip(run_in_batches(reads).await) {
         match read {
-            Ok(Some((receiver, entries))) => {
-                receivers.insert(tenant.clone(), receiver);
+            Ok(Pending::Entries(receiver, entries)) => {
+                receivers.insert(tenant.clone(), *receiver);
                 pending.extend(entries);
             }
-            Ok(None) => {}
+            Ok(Pending::Nothing) => {}
+            Ok(Pending::Later) => _ = round.unfinished.insert(tenant.clone()),
             Err(error) => {
                 warn!(%tenant, %error, "cannot read the findings that are to be sent; will retry");
                 round.unfinished.insert(tenant.clone());
@@ -130,49 +134,26 @@ async fn read_pending(
     (receivers, pending)
 }
 
-/// Returns the pending notifications of the `receivers` that could be claimed, and removes the others.
-async fn claim_pending(
-    service: &FindingsService,
-    receivers: &mut BTreeMap<TenantId, Receiver>,
-    round: &mut SendRound,
-) -> Vec<Entry> {
-    let claims: Vec<_> =
-        receivers.iter().map(|(tenant, receiver)| TenantChat { service, tenant }.claim(receiver)).collect();
-    let pending = run_in_batches(claims).await.concat();
-    let unclaimed = receivers.extract_if(.., |tenant, _| pending.iter().all(|entry| entry.tenant != *tenant));
-    round.unfinished.extend(unclaimed.map(|(tenant, _)| tenant));
-    pending
-}
-
 impl TenantChat<'_> {
-    async fn read(self, address: &Address) -> Result<Option<(Receiver, Vec<Entry>)>, StatusError> {
-        let Some((receiver, document)) = Box::pin(self.service.load_for(self.tenant, address)).await? else {
-            return Ok(None);
+    async fn read(self, address: &Address) -> Result<Pending, StatusError> {
+        let Self { service, tenant } = self;
+        if !(service.deps.owns)(tenant) {
+            return Ok(Pending::Nothing);
+        }
+        let Some((receiver, document)) = Box::pin(service.load_for(tenant, address)).await? else {
+            return Ok(Pending::Nothing);
         };
         let entries = self.list_entries(&receiver, &document);
-        Ok(Some((receiver, entries)))
-    }
-
-    /// Returns the notifications that this process alone may now post.
-    async fn claim(self, receiver: &Receiver) -> Vec<Entry> {
-        let Self { service, tenant } = self;
-        let claim = |document: &mut FindingsDocument| {
-            let now_ms = service.now_ms();
-            // A claim from a clock that was far ahead must not block the chat.
-            document.claims.retain(|_, until_ms| (now_ms + 1..=now_ms + 2 * CLAIM_MS).contains(until_ms));
-            if document.claims.contains_key(&receiver.name) {
-                return Ok(Vec::new());
-            }
-            let entries = self.list_entries(receiver, &service.without_expired(tenant, document.clone()));
-            if !entries.is_empty() {
-                document.claims.insert(receiver.name.clone(), now_ms + CLAIM_MS);
-            }
-            Ok(entries)
-        };
-        let claimed = Box::pin(service.store.change(tenant, claim)).await;
-        let claimed =
-            claimed.inspect_err(|error| warn!(%tenant, %error, "cannot prepare findings for sending; will retry"));
-        claimed.map(|(_, entries)| entries).unwrap_or_default()
+        if entries.is_empty() {
+            return Ok(Pending::Nothing);
+        }
+        if service.must_take_over(tenant, &document) {
+            service.submit(tenant, Change::Upkeep).await?;
+        }
+        let is_admitted = document.owner.is_some_and(|it| it.admits(service.deps.peers.own_name(), service.now_ms()));
+        // Remove in 0.10.0: the last querier of 0.8.0 may still be posting.
+        let is_claimed = document.claims.contains_key(&receiver.name);
+        Ok(if is_admitted && !is_claimed { Pending::Entries(Box::new(receiver), entries) } else { Pending::Later })
     }
 
     fn list_entries(self, receiver: &Receiver, document: &FindingsDocument) -> Vec<Entry> {

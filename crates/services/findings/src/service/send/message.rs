@@ -8,8 +8,8 @@ use flamelake_model::TenantId;
 use serde_json::{Value, json};
 
 use super::notification::PendingNotification;
-use super::receipt::Delivery;
 use super::row::Row;
+use crate::service::keep::delivery::Delivery;
 use crate::service::keep::document::FindingsDocument;
 use crate::service::keep::firing::FiringAlert;
 use crate::service::keep::life::StoredFinding;
@@ -54,7 +54,7 @@ impl Entry {
             (PendingNotification::End, None) => "✓ Resolved:".to_owned(),
         };
         let line = write_line(&start, &row);
-        let details = row.details.filter(|_| notification != PendingNotification::End);
+        let details = if notification == PendingNotification::End { String::new() } else { write_details(&row) };
         Self {
             tenant: tenant.clone(),
             delivery: Delivery::Finding {
@@ -67,7 +67,7 @@ impl Entry {
             has_harm: stored.finding.harm.is_some(),
             is_incident: stored.finding.kind.is_incident(),
             line,
-            details: details.map(|details| format!("\n   {}", escape(&details))).unwrap_or_default(),
+            details,
         }
     }
 
@@ -77,12 +77,16 @@ impl Entry {
         let describe = |id: &String| document.find(id).map(|it| it.finding.describe_change()).unwrap_or_default();
         Self {
             tenant: tenant.clone(),
-            delivery: Delivery::Answer { id: firing.to_id(), cause: firing.finding.as_ref().map(describe) },
+            delivery: Delivery::Answer {
+                id: firing.to_id(),
+                is_revised: firing.is_revised,
+                cause: firing.finding.as_ref().map(describe),
+            },
             notification: PendingNotification::Open,
             has_harm: true,
             is_incident: true,
             line: write_line("•", row),
-            details: String::new(),
+            details: write_details(row),
         }
     }
 }
@@ -91,6 +95,10 @@ fn write_line(start: &str, row: &Row) -> String {
     let link = row.link.as_ref().map(|link| format!(" <{}|Evidence>", link.as_str().replace('&', "&amp;")));
     let link = link.filter(|link| link.len() <= LINK_LENGTH_MAX).unwrap_or_default();
     format!("\n{start} {}{link}", escape(&row.line))
+}
+
+fn write_details(row: &Row) -> String {
+    row.details.iter().map(|line| format!("\n   {}", escape(line))).collect()
 }
 
 impl Message {
@@ -108,14 +116,13 @@ impl Message {
         Self { entries, rest }
     }
 
-    /// Returns the text. `waiting_elsewhere` counts the entries of other tenants that wait for a later message.
-    pub(super) fn write(&self, waiting_elsewhere: usize) -> String {
+    pub(super) fn write(&self) -> String {
         let mut parts = Vec::new();
         for entries in self.entries.chunk_by(|left, right| left.tenant == right.tenant) {
             let lines = entries.iter().flat_map(|entry| [entry.line.as_str(), &entry.details]);
             parts.push(write_heading(&entries[0]) + &lines.into_iter().collect::<String>());
         }
-        let waiting = self.rest.len() + waiting_elsewhere;
+        let waiting = self.rest.len();
         parts.extend((waiting > 0).then(|| format!("{waiting} more will follow.")));
         parts.join("\n")
     }

@@ -7,7 +7,7 @@ use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
 use super::receiver::{Format, Receiver};
 use crate::scope::is_watched;
 use crate::service::keep::document::FindingsDocument;
-use crate::service::keep::firing::{FOLLOW_UP_MS, FiringAlert};
+use crate::service::keep::firing::FiringAlert;
 use crate::service::keep::life::{NotificationLogEntry, StoredFinding};
 
 /// An Alertmanager gets an end for this long, as from Prometheus, because a replica may have missed it.
@@ -41,6 +41,12 @@ pub(super) fn repeat_end_for_ms(is_failing: bool) -> i64 {
     if is_failing { EXPIRY_MS } else { END_REPEATED_MS }
 }
 
+/// Whether the trouble has paused, and its dismissal has ended only since then. It is news only if it returns.
+fn was_hidden_until_recovery(stored: &StoredFinding) -> bool {
+    let mut since_recovery = stored.finding.events.iter().rev().take_while(|it| it.kind != FindingEventKind::Resolved);
+    stored.finding.resolved_ms.is_some() && since_recovery.any(|event| event.kind == FindingEventKind::Restored)
+}
+
 impl PendingNotification {
     /// Returns what to log when a receiver has accepted this notification.
     pub(super) fn to_log_entry(self, stored: &StoredFinding, at_ms: i64) -> NotificationLogEntry {
@@ -57,14 +63,14 @@ impl<'a> ReceiverView<'a> {
         self.document.findings.iter().filter_map(move |stored| Some((choose(self, stored)?, stored)))
     }
 
-    /// Lists the team's own alerts that a chat has no answer to, or only one without the cause that has shown since.
+    /// Lists the team's own alerts that a chat has no answer to, or only one whose ranking has changed since.
     pub(super) fn list_unanswered(self) -> impl Iterator<Item = &'a FiringAlert> {
         let is_wanted = self.receiver.address.format == Format::Slack && self.receiver.filter.includes_answers();
         self.document.firings.iter().filter(move |firing| {
             let logged = firing.notification_log.get(&self.receiver.name);
-            let is_pending = logged.is_none_or(|had_cause| !had_cause && firing.finding.is_some());
-            // The last follow-up may have to wait for the next round, but a chat that was down for long needs no answer.
-            is_wanted && is_pending && firing.is_followed(self.now_ms - FOLLOW_UP_MS)
+            let is_pending =
+                firing.ranked_ms.is_some() && logged.is_none_or(|was_revised| !was_revised && firing.is_revised);
+            is_wanted && is_pending && firing.is_worth_sending(self.now_ms)
         })
     }
 
@@ -104,6 +110,7 @@ impl<'a> ReceiverView<'a> {
     /// Whether a receiver that does not take the finding for open should hear of it.
     fn deserves_attention(self, stored: &StoredFinding) -> bool {
         self.is_active(stored)
+            && !was_hidden_until_recovery(stored)
             && self.now_ms < stored.finding.seen_ms + STALE_MS
             && !self.document.list_partners(stored).any(|partner| self.stands_for(partner, stored))
     }

@@ -81,7 +81,7 @@ impl FindingsService {
         if document.has_nothing_to_tell() {
             return;
         }
-        let Receivers { valid, mistakes } = self.list_receivers(tenant).await;
+        let Receivers { valid, mistakes, .. } = self.list_receivers(tenant).await;
         for mistake in mistakes {
             self.metrics.notifications.with_label_values(&["failed"]).inc();
             warn!(%tenant, mistake, "cannot send findings: correct the tenant's settings");
@@ -90,7 +90,9 @@ impl FindingsService {
         let Queues { by_address, has_pending } = &self.outbox.queues;
         for receiver in &valid {
             let view = ReceiverView { receiver, limits, document, now_ms: self.now_ms() };
-            if view.has_pending() {
+            // Remove in 0.10.0: a querier of 0.8.0 posts to the chats of all tenants, so it would repeat our messages.
+            let is_left_to_others = receiver.address.format == Format::Slack && self.deps.peers.has_previous_querier();
+            if view.has_pending() && !is_left_to_others {
                 let new = || Queue::new(receiver.address.format);
                 by_address.lock().entry(receiver.address.clone()).or_insert_with(new).waiting.insert(tenant.clone());
                 has_pending.notify_one();
@@ -165,8 +167,7 @@ impl FindingsService {
         tenant: &TenantId,
         address: &Address,
     ) -> Result<Option<(Receiver, FindingsDocument)>, StatusError> {
-        let receivers = self.list_receivers(tenant).await.valid;
-        let Some(receiver) = receivers.into_iter().find(|it| it.address == *address) else { return Ok(None) };
+        let Some(receiver) = self.find_receiver(tenant, address).await? else { return Ok(None) };
         Ok(Some((receiver, self.load_with_progress(tenant).await?)))
     }
 }

@@ -5,42 +5,22 @@ use flamelake_model::TenantId;
 use reqwest::Url;
 
 use crate::service::FindingsService;
-use crate::service::keep::coincidence::Explanation;
-use crate::service::keep::document::FindingsDocument;
-use crate::service::keep::firing::FiringAlert;
 use crate::service::keep::life::StoredFinding;
 
 /// Maximum number of characters of a name. Names with generic types can be many kilobytes long.
-const NAME_CHARS_MAX: usize = 120;
+pub(super) const NAME_CHARS_MAX: usize = 120;
 /// Maximum number of characters of the sentences below a row.
 const DETAILS_CHARS_MAX: usize = 700;
 
-/// A finding as plain text, without line breaks.
+/// A finding or an answer as plain text. No text has a line break.
 #[derive(Clone, Debug)]
 pub(super) struct Row {
     pub(super) line: String,
-    pub(super) details: Option<String>,
+    pub(super) details: Vec<String>,
     pub(super) link: Option<Url>,
 }
 
 impl FindingsService {
-    /// Writes the answer to one of the team's own alerts.
-    pub(super) fn write_answer(&self, tenant: &TenantId, firing: &FiringAlert, document: &FindingsDocument) -> Row {
-        let FiringAlert { name, service, namespace, finding, .. } = firing;
-        let cause = finding.as_ref().and_then(|id| document.find(id)).map(Explanation::Finding);
-        let explanation = cause.unwrap_or_else(|| document.explain(service, namespace, self.now_ms()));
-        let text = explanation.describe(&shorten(service, NAME_CHARS_MAX), |stored| self.write_line(tenant, stored));
-        let link = match explanation {
-            Explanation::Finding(stored) => self.outbox.link_to(tenant, &stored.finding),
-            _ => self.outbox.link_with(tenant, &[("view", "overview"), ("service", service)]),
-        };
-        Row { line: to_one_line(&format!("{name} {text}")), details: None, link }
-    }
-
-    pub(crate) fn write_line(&self, tenant: &TenantId, stored: &StoredFinding) -> String {
-        self.write_row(tenant, stored).line
-    }
-
     pub(super) fn write_row(&self, tenant: &TenantId, stored: &StoredFinding) -> Row {
         let finding = with_short_names(self.present(tenant, &stored.finding));
         let Finding { title, summary, change, cost_text, .. } = &finding;
@@ -52,7 +32,7 @@ impl FindingsService {
         let line = if cost_text.is_empty() { line } else { format!("{line}, {cost_text}") };
         Row {
             line: to_one_line(&line),
-            details: (!change.is_empty()).then(|| to_one_line(summary)),
+            details: (!change.is_empty()).then(|| to_one_line(summary)).into_iter().collect(),
             link: self.outbox.link_to(tenant, &stored.finding),
         }
     }
@@ -66,6 +46,9 @@ fn with_short_names(mut short: Finding) -> Finding {
             short.summary = short.summary.replace(&*name, &shortened);
             *name = shortened;
         }
+    }
+    for frame in &mut short.path {
+        *frame = shorten(frame, NAME_CHARS_MAX);
     }
     short.summary = shorten(&short.summary, DETAILS_CHARS_MAX);
     short

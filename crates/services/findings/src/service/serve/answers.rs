@@ -28,9 +28,26 @@ pub(crate) struct FindingFilter<'a> {
     pub(crate) service: Option<&'a str>,
     /// Selects one finding, and those that are listed as one with it.
     pub(crate) id: Option<&'a str>,
+    /// Selects the episodes of one trouble.
+    pub(crate) key: Option<&'a str>,
     /// A time in which the trouble must have shown.
     pub(crate) active: Option<TimeRange>,
     pub(crate) limit: usize,
+}
+
+impl FindingFilter<'_> {
+    /// Whether it may select episodes that have left the `live` document.
+    fn needs_history(&self, live: &FindingsDocument) -> bool {
+        let Some(history) = &live.history else { return false };
+        let is_found = self.id.is_some_and(|id| live.find(id).is_some());
+        let reaches_back = self.active.is_none_or(|span| span.from_ms <= history.until_ms);
+        let has_ended_state = match self.state {
+            Some(FindingState::Open) => false,
+            Some(FindingState::Dismissed) => live.has_silence_without_finding(),
+            Some(FindingState::Resolved) | None => true,
+        };
+        has_ended_state && reaches_back && !is_found
+    }
 }
 
 /// Lists each incident that a regression, a leak or an outlier explains as a part of that finding.
@@ -124,14 +141,24 @@ pub(crate) fn sort_by_urgency(findings: &mut [Finding]) {
 
 impl FindingsService {
     /// Loads a tenant's findings and releases, with current prices. Leaves out expired entries, and services for which findings are
-    /// disabled. `id` is that of [`FindingFilter`].
-    async fn load_shown(&self, tenant: &TenantId, id: Option<&str>) -> Result<FindingsDocument, StatusError> {
+    /// disabled. The history is read only if the `filter` needs it.
+    async fn load_shown(
+        &self,
+        tenant: &TenantId,
+        filter: Option<FindingFilter<'_>>,
+    ) -> Result<FindingsDocument, StatusError> {
         let limits = self.deps.limits.for_tenant(tenant);
         let prices = self.prices(tenant);
         let mut document = self.load_with_progress(tenant).await?;
+        if filter.is_some_and(|filter| filter.needs_history(&document)) {
+            self.add_history(tenant, &mut document).await?;
+        }
         document.findings.retain(|stored| is_watched(&limits, &stored.finding.service));
         document.releases.retain(|stored| is_watched(&limits, &stored.release.service));
-        fold(&mut document.findings, id);
+        if let Some(key) = filter.and_then(|filter| filter.key) {
+            document.findings.retain(|stored| stored.finding.key == key);
+        }
+        fold(&mut document.findings, filter.and_then(|filter| filter.id));
         for stored in &mut document.findings {
             stored.finding.present(&prices);
         }
@@ -150,7 +177,7 @@ impl FindingsService {
         tenant: &TenantId,
         filter: FindingFilter<'_>,
     ) -> Result<FindingList, StatusError> {
-        let mut document = self.load_shown(tenant, filter.id).await?;
+        let mut document = self.load_shown(tenant, Some(filter)).await?;
         let prices = self.prices(tenant);
         let checked = self.describe_checks(tenant, &document);
         let mut notes = self.describe_failing_receivers(tenant, &document).await;
@@ -159,7 +186,7 @@ impl FindingsService {
             notes.extend(check.suppressions);
             notes.extend(check.is_stalled.then(|| mark_stall(&mut document.findings)).flatten());
         }
-        let mut dismissals: Vec<_> = document.dismissals.into_values().collect();
+        let mut dismissals: Vec<_> = document.list_service_dismissals().cloned().collect();
         dismissals.retain(|dismissal| filter.service.is_none() || filter.service == dismissal.service.as_deref());
         let matches = |finding: &Finding| {
             filter.state.is_none_or(|state| state == finding.state)

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use async_trait::async_trait;
 use flamelake_detection::finding::{Finding, FindingState, FindingsOverview};
 use flamelake_detection::overview::{Badge, BadgeList};
-use flamelake_model::{StatusError, TenantId};
+use flamelake_model::{StatusError, TenantId, TimeRange};
 use flamelake_overview::StoredFindings;
 use flamelake_readings::amount::format_count_with_noun;
 use flamelake_readings::reading::QueryResultCaveat;
@@ -17,8 +17,13 @@ use crate::service::keep::life::StoredFinding;
 
 #[async_trait]
 impl StoredFindings for FindingsService {
-    async fn read_service(&self, tenants: &[TenantId], service: &str) -> Result<FindingsOverview, StatusError> {
-        self.list_open_findings_and_newest_releases(tenants, service).await
+    async fn read_service(
+        &self,
+        tenants: &[TenantId],
+        service: &str,
+        within: TimeRange,
+    ) -> Result<FindingsOverview, StatusError> {
+        self.list_findings_and_newest_releases(tenants, service, within).await
     }
 
     async fn read_badges(&self, tenant: &TenantId) -> Result<Option<BadgeList>, StatusError> {

@@ -1,12 +1,12 @@
 //! Dismisses and restores findings, and whole services.
 
-use flamelake_api::roles::QueryPriority;
 use flamelake_detection::finding::{Dismissal, Finding};
-use flamelake_model::{DAY_MS, ErrorCode, StatusError, TenantId, TimeRange};
+use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_readings::reading::QueryResultCaveat;
 
 use crate::service::FindingsService;
-use crate::service::keep::document::FindingsDocument;
+use crate::service::keep::change::{Change, Outcome};
+use crate::service::keep::life::StoredFinding;
 
 impl FindingsService {
     pub(crate) async fn dismiss(
@@ -15,30 +15,24 @@ impl FindingsService {
         id: &str,
         dismissal: &Dismissal,
     ) -> Result<Finding, StatusError> {
-        let dismiss = |document: &mut FindingsDocument| {
-            document.dismiss(id, dismissal);
-            Ok(())
-        };
-        self.change_one(tenant, id, dismiss).await
+        let episode = Box::new(self.load_episode(tenant, id).await?);
+        self.submit(tenant, Change::Dismiss { episode, dismissal: dismissal.clone() }).await?;
+        Ok(self.present(tenant, &self.load_episode(tenant, id).await?.finding))
     }
 
     pub(crate) async fn restore(&self, tenant: &TenantId, id: &str, by: &str) -> Result<Finding, StatusError> {
-        self.change_one(tenant, id, |document| document.restore(id, by, self.now_ms())).await
+        let episode = Box::new(self.load_episode(tenant, id).await?);
+        self.submit(tenant, Change::Restore { episode, by: by.to_owned() }).await?;
+        Ok(self.present(tenant, &self.load_episode(tenant, id).await?.finding))
     }
 
-    async fn change_one(
-        &self,
-        tenant: &TenantId,
-        id: &str,
-        change: impl Fn(&mut FindingsDocument) -> Result<(), StatusError>,
-    ) -> Result<Finding, StatusError> {
-        let find = |document: &FindingsDocument| {
-            let missing = || format!("there is no finding with the id {:?}", id.chars().take(100).collect::<String>());
-            let stored = document.find(id).filter(|stored| stored.age_ms() >= self.retained_from_ms(tenant));
-            stored.map(|stored| stored.finding.clone()).ok_or_else(|| StatusError::new(ErrorCode::NotFound, missing()))
-        };
-        let document = self.change_findings(tenant, |document| find(document).and_then(|_| change(document))).await?;
-        Ok(self.present(tenant, &find(&document)?))
+    async fn load_episode(&self, tenant: &TenantId, id: &str) -> Result<StoredFinding, StatusError> {
+        let mut document = self.load_retained(tenant).await?;
+        if document.find(id).is_none() {
+            self.add_history(tenant, &mut document).await?;
+        }
+        let missing = || format!("there is no finding with the id {:?}", id.chars().take(100).collect::<String>());
+        document.find(id).cloned().ok_or_else(|| StatusError::new(ErrorCode::NotFound, missing()))
     }
 
     /// Returns a note if the service is unknown. It may be about to start, but a mistyped name would silence nothing.
@@ -48,18 +42,35 @@ impl FindingsService {
         service: &str,
         dismissal: &Dismissal,
     ) -> Result<Option<QueryResultCaveat>, StatusError> {
-        self.change_findings(tenant, |document| document.dismiss_service(service, dismissal)).await?;
-        let reader = self.reader(tenant, QueryPriority::Interactive);
-        let names = reader.list_names(TimeRange::half_open(reader.now_ms - DAY_MS, reader.now_ms + 1)).await;
-        let text = format!("No service {service:?} has sent profiles in the last day. Check its name.");
-        Ok(names.is_ok_and(|names| !names.contains(service)).then(|| QueryResultCaveat::new("unknown_service", text)))
+        // Remove in 0.10.0: a member of 0.8.0 would drop this dismissal.
+        if !dismissal.environment.is_empty() && self.deps.peers.has_previous_member() {
+            let why = "cannot dismiss one environment while servers of release 0.8.0 are running: dismiss the whole service, or wait for the end of the upgrade";
+            return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
+        }
+        self.submit(tenant, Change::DismissService { service: service.to_owned(), dismissal: dismissal.clone() })
+            .await?;
+        Ok(self.note_unknown_service(std::slice::from_ref(tenant), service).await)
     }
 
-    pub(crate) async fn restore_service(&self, tenant: &TenantId, service: &str, by: &str) -> Result<(), StatusError> {
-        let restore = |document: &mut FindingsDocument| {
-            document.restore_service(service, by, self.now_ms());
-            Ok(())
+    /// A script may restore a service whose dismissal has just run out, so only a wrong name is an error.
+    pub(crate) async fn restore_service(
+        &self,
+        tenant: &TenantId,
+        service: &str,
+        environment: &str,
+        by: &str,
+    ) -> Result<(), StatusError> {
+        let change = Change::RestoreService {
+            service: service.to_owned(),
+            environment: environment.to_owned(),
+            by: by.to_owned(),
         };
-        self.change_findings(tenant, restore).await.map(drop)
+        if matches!(self.submit(tenant, change).await?, Outcome::NotDismissed)
+            && let Some(note) = self.note_unknown_service(std::slice::from_ref(tenant), service).await
+        {
+            let why = format!("the service {service:?} is not dismissed. {}", note.text.trim_end_matches('.'));
+            return Err(StatusError::new(ErrorCode::NotFound, why));
+        }
+        Ok(())
     }
 }

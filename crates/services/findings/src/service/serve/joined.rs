@@ -1,9 +1,7 @@
 //! Merges the findings and releases of several tenants into one list.
 
-use flamelake_detection::finding::{
-    FindingList, FindingScanProgress, FindingState, FindingsOverview, ReleasesResponse,
-};
-use flamelake_model::{StatusError, TenantId};
+use flamelake_detection::finding::{FindingList, FindingScanProgress, FindingsOverview, ReleasesResponse};
+use flamelake_model::{StatusError, TenantId, TimeRange};
 use futures::future::try_join_all;
 
 use super::answers::{FindingFilter, sort_by_urgency};
@@ -68,28 +66,30 @@ impl FindingsService {
         Ok(join_releases(tenants, lists, limit))
     }
 
-    /// Returns the open findings and the newest releases of a service, for its overview.
-    pub(super) async fn list_open_findings_and_newest_releases(
+    /// Returns the findings that a service has had `within` a time, and its newest releases, for its overview.
+    pub(super) async fn list_findings_and_newest_releases(
         &self,
         tenants: &[TenantId],
         service: &str,
+        within: TimeRange,
     ) -> Result<FindingsOverview, StatusError> {
         let filter = FindingFilter {
-            state: Some(FindingState::Open),
+            state: None,
             kind: None,
             service: Some(service),
             id: None,
-            active: None,
+            key: None,
+            active: Some(within),
             limit: OVERVIEW_FINDINGS,
         };
         let tenants = ListedTenants { names: tenants, are_shown: tenants.len() > 1 };
-        let FindingList { findings: open_findings, checked, .. } = self.list_findings_of_all(tenants, filter).await?;
+        let FindingList { findings, checked, .. } = self.list_findings_of_all(tenants, filter).await?;
         let listening_since_ms = checked.listening_since_ms;
         let mut releases = self.list_releases_of_all(tenants, Some(service), None, OVERVIEW_RELEASES).await?.releases;
         // Drop the entries that were not compared with a previous version, such as placeholders that explain why there
         // is no release.
         releases.retain(|release| !release.previous_version.is_empty());
-        Ok(FindingsOverview { open_findings, newest_releases: releases, listening_since_ms })
+        Ok(FindingsOverview { findings, newest_releases: releases, listening_since_ms })
     }
 }
 

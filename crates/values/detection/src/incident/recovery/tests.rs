@@ -91,3 +91,20 @@ fn a_trouble_that_got_worse_keeps_its_first_goal() {
     test.keep_stricter_goal(&RecoveryTest::new(&report(Symptom::Rise, 1.0, 3.0)));
     assert_eq!(test.goal, Goal::Below(2.0));
 }
+
+#[test]
+fn the_end_is_when_the_profiles_recovered() {
+    let minutes_ago = |verdict: &Verdict, pods: &[&str], ending| {
+        let grid = draw(pods);
+        let recent = RecentProfiles { until_ms: 0, grid: Some(&grid), is_service_heard: true, is_tenant_heard: true };
+        let incident = Finding { since_ms: -HOUR_MS, seen_ms: -MINUTE_MS, ..Finding::default() };
+        -RecoveryTest::new(verdict).find_end_ms(&incident, recent, ending) / MINUTE_MS
+    };
+    let rise = report(Symptom::Rise, 1.0, 9.0);
+    assert_eq!(minutes_ago(&rise, &["9999111111", "9999999111"], Ending::Recovered), 3);
+    assert_eq!(minutes_ago(&rise, &["1111111111"], Ending::Recovered), 10);
+    assert_eq!(minutes_ago(&rise, &["99999....."], Ending::PodsGone), 5);
+    assert_eq!(minutes_ago(&rise, &["9999999999"], Ending::NewNormal), 0);
+    assert_eq!(minutes_ago(&report(Symptom::Silence, 9.0, 0.0), &["9......99."], Ending::Recovered), 3);
+    assert_eq!(minutes_ago(&report(Symptom::Fall, 9.0, 0.0), &["0000000055"], Ending::Recovered), 2);
+}

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flamelake_detection::finding::{Finding, FindingState, FindingsOverview, TroubleKind};
+use flamelake_detection::finding::{FindingState, FindingsOverview, TroubleKind};
 use flamelake_detection::incident::recovery::{RecentProfiles, RecoveryStatus};
 use flamelake_detection::overview::Badge;
 use flamelake_model::StatusError;
@@ -14,6 +14,7 @@ use super::SharedMinute;
 use crate::service::check::ingestion_health::SuppressionReason;
 use crate::service::keep::document::FindingsDocument;
 use crate::service::keep::fault::{DetectorState, Fault};
+use crate::service::keep::key::find_continuation;
 use crate::service::keep::life::StoredFinding;
 use crate::service::keep::verdict::Verdict;
 
@@ -95,7 +96,9 @@ impl KnownService<'_> {
     }
 
     fn has_all(&self, found: &[IncidentVerdict]) -> bool {
-        found.iter().all(|new| self.incidents.iter().any(|known| is_named_alike(&known.finding, &new.finding)))
+        found
+            .iter()
+            .all(|new| self.incidents.iter().any(|known| find_continuation(&known.finding, &new.finding).is_some()))
     }
 }
 
@@ -121,7 +124,8 @@ impl ServiceCheck<'_> {
         verdicts: &mut Vec<Verdict>,
     ) -> Result<Option<Badge>, StatusError> {
         let mut unreported = self.known.incidents.clone();
-        unreported.retain(|known| !incidents.iter().any(|new| is_named_alike(&known.finding, &new.finding)));
+        unreported
+            .retain(|known| !incidents.iter().any(|new| find_continuation(&known.finding, &new.finding).is_some()));
         for (rank, IncidentVerdict { finding, badge, recovery }) in incidents.into_iter().enumerate() {
             let detector_state =
                 DetectorState { badge, rank: Some(rank), recovery: Some(recovery), ..DetectorState::default() };
@@ -186,14 +190,12 @@ impl ServiceCheck<'_> {
         let id = incident.finding.id.clone();
         Ok(match test.judge(&incident.finding, recent) {
             RecoveryStatus::Lasts => Some(Verdict::Lasts { id, at_ms }),
-            RecoveryStatus::Over(ending) => Some(Verdict::Over { id, at_ms, ending }),
+            RecoveryStatus::Over(ending) => {
+                Some(Verdict::Over { id, at_ms, ended_ms: test.find_end_ms(&incident.finding, recent, ending), ending })
+            }
             RecoveryStatus::Unknown => None,
         })
     }
-}
-
-fn is_named_alike(one: &Finding, other: &Finding) -> bool {
-    one.to_trouble().is_named_alike(other.to_trouble())
 }
 
 pub(super) fn list_known_services(document: &FindingsDocument) -> BTreeMap<&str, KnownService<'_>> {
@@ -203,7 +205,7 @@ pub(super) fn list_known_services(document: &FindingsDocument) -> BTreeMap<&str,
         if stored.finding.kind.is_incident() {
             known.incidents.push(stored);
         } else if stored.finding.state == FindingState::Open {
-            known.overview.open_findings.push(stored.finding.clone());
+            known.overview.findings.push(stored.finding.clone());
         }
     }
     for release in document.releases.iter().map(|stored| &stored.release) {
