@@ -32,8 +32,8 @@ const IN_PROCESS_BYTES_MAX: usize = 256 << 20;
 pub struct Client {
     base: String,
     tenant: Option<String>,
-    /// The pattern that was expanded to `tenant`. Only a client within the server has one.
-    pattern: Option<String>,
+    /// The headers in which the access check has recorded its results. Only a client within the server has any.
+    access_headers: Vec<(&'static str, String)>,
     basic: Option<(String, Secret)>,
     transport: Transport,
     warnings: Arc<Warnings>,
@@ -65,7 +65,7 @@ impl Client {
         Ok(Self {
             base,
             tenant: options.tenant.clone(),
-            pattern: None,
+            access_headers: Vec::new(),
             basic: None,
             transport,
             warnings: Arc::default(),
@@ -76,12 +76,19 @@ impl Client {
     /// checked that access to `tenant` is allowed.
     pub fn in_process(routes: Router, tenant: Option<String>) -> Self {
         let transport = Transport::InProcess(routes);
-        Self { base: "the server".to_owned(), tenant, pattern: None, basic: None, transport, warnings: Arc::default() }
+        Self {
+            base: "the server".to_owned(),
+            tenant,
+            access_headers: Vec::new(),
+            basic: None,
+            transport,
+            warnings: Arc::default(),
+        }
     }
 
-    /// Tells the routes of this process which pattern the access check has replaced with the client's tenants.
-    pub fn with_tenant_pattern(self, pattern: Option<String>) -> Self {
-        Self { pattern, ..self }
+    /// Passes the headers that the access check has set, such as the caller's name, on to the routes of this process.
+    pub fn with_access_headers(self, access_headers: Vec<(&'static str, String)>) -> Self {
+        Self { access_headers, ..self }
     }
 
     /// Adds basic authentication.
@@ -197,7 +204,7 @@ impl Client {
         body: Bytes,
     ) -> anyhow::Result<Response<Bytes>> {
         let headers = headers.iter().copied().chain(self.tenant.as_deref().map(|tenant| ("x-scope-orgid", tenant)));
-        let headers = headers.chain(self.pattern.as_deref().map(|pattern| ("x-flamelake-tenant-pattern", pattern)));
+        let headers = headers.chain(self.access_headers.iter().map(|(name, value)| (*name, value.as_str())));
         // Remove in 0.10.0: without this header, a server of 0.8.0 hides incidents from our commands.
         let headers = headers.chain([("x-flamelake-knows", "incidents")]);
         let response = match &self.transport {

@@ -13,6 +13,8 @@ use crate::context::McpToolSettings;
 const TENANT_HEADER: &str = "x-scope-orgid";
 /// The pattern that the access check has replaced with the names in [`TENANT_HEADER`].
 const PATTERN_HEADER: &str = "x-flamelake-tenant-pattern";
+/// The caller that the access check has identified, for the log lines of queries.
+const CALLER_HEADER: &str = "x-flamelake-caller";
 
 /// The query routes of this process, and the scheme and path of its web UI.
 #[derive(Debug)]
@@ -38,7 +40,8 @@ impl LocalRoutes {
     pub(crate) fn client(&self, parts: &Parts) -> Client {
         let text =
             |name: &str| parts.headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
-        Client::in_process(self.queries.clone(), text(TENANT_HEADER)).with_tenant_pattern(text(PATTERN_HEADER))
+        let headers = [PATTERN_HEADER, CALLER_HEADER].into_iter().filter_map(|name| Some((name, text(name)?)));
+        Client::in_process(self.queries.clone(), text(TENANT_HEADER)).with_access_headers(headers.collect())
     }
 
     /// Derives the address of the web UI from the host name that the sender of the request used.

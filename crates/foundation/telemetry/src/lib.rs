@@ -8,6 +8,7 @@ mod spans;
 mod exemplars;
 mod metrics;
 mod tenants;
+mod tenant_labels;
 mod process;
 
 pub use build_info::BuildInfo;
@@ -18,4 +19,5 @@ pub use metrics::{encode_metrics_as_text, encode_metrics_hiding_tenants, new_reg
 pub use spans::{
     EXPORTED_SPAN_TARGET, TraceIds, continue_trace_from_headers, ids_of_span_if_sampled, inject_trace_headers,
 };
+pub use tenant_labels::{TenantLabels, remove_tenant_series};
 pub use tenants::OTHER_TENANTS_LABEL_VALUE;

@@ -6,6 +6,7 @@ mod ingester;
 mod store_gateway;
 mod queries;
 mod query_executor;
+mod query_description;
 mod budget;
 mod derived;
 mod own_code;
@@ -27,8 +28,9 @@ pub use self::queries::{
     ProfileAbsenceQuery, ProfileQueryRunner, ProfileTotalsQuery, ProfileTotalsReader, QueryPriority,
     SeriesGroupAggregate, StacktraceMerger,
 };
+pub use self::query_description::QueryDescription;
 pub use self::query_executor::{
-    ExecutionLimits, QuerierRequest, QueryExecutor, RequestOrigin, RequestWork, TenantReadLimits,
+    ExecutionLimits, QuerierRequest, QueryExecutor, QueryListRequest, RequestOrigin, RequestWork, TenantReadLimits,
 };
 pub use self::source_maps::{SourceMapLookupResult, SourceMaps};
 pub use self::store_gateway::{StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery};

@@ -3,6 +3,7 @@
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::MatchedPath;
@@ -31,7 +32,7 @@ pub(crate) async fn measure<F: Future<Output = Response<Body>>>(
     let route = route.as_ref().map_or("other", MatchedPath::as_str);
     let inflight = GaugeGuard::new(metrics.values.inflight.with_label_values(&[method, route]));
     let received = metrics.values.request_bytes.with_label_values(&[method, route]);
-    let started = metrics.clock.monotonic();
+    let mut timer = RequestTimer { metrics, method, route, started: Some(metrics.clock.monotonic()) };
     let span = request_span(&request, method, route);
     let share = request.extensions().get::<Arc<BodyReservation>>().cloned();
 
@@ -43,9 +44,8 @@ pub(crate) async fn measure<F: Future<Output = Response<Body>>>(
     };
 
     drop(inflight);
-    let elapsed = metrics.clock.monotonic().saturating_sub(started).as_secs_f64();
     let status = outcome(&response);
-    metrics.values.duration.with_label_values(&[method, route, status.as_str()]).observe(elapsed);
+    let elapsed = timer.stop(status);
     if let Some(trace) = telemetry::ids_of_span_if_sampled(&span) {
         span.record("http.response.status_code", status.as_u16());
         if status.is_server_error() {
@@ -58,6 +58,31 @@ pub(crate) async fn measure<F: Future<Output = Response<Body>>>(
     }
     let sent = metrics.values.response_bytes.with_label_values(&[method, route]);
     response.map(|body| Body::new(CountedBody::new(body, sent)))
+}
+
+/// Records the duration of a request. If the client disconnects first, the timer is dropped, and the request counts with status 499.
+struct RequestTimer<'a> {
+    metrics: &'a ServerMetrics,
+    method: &'static str,
+    route: &'a str,
+    /// `None` once the request is recorded.
+    started: Option<Duration>,
+}
+
+impl RequestTimer<'_> {
+    /// Records the request once, and returns its duration in seconds.
+    fn stop(&mut self, status: StatusCode) -> f64 {
+        let Some(started) = self.started.take() else { return 0.0 };
+        let elapsed = self.metrics.clock.monotonic().saturating_sub(started).as_secs_f64();
+        self.metrics.values.duration.with_label_values(&[self.method, self.route, status.as_str()]).observe(elapsed);
+        elapsed
+    }
+}
+
+impl Drop for RequestTimer<'_> {
+    fn drop(&mut self) {
+        self.stop(crate::code::error_code_to_http_status(ErrorCode::Canceled));
+    }
 }
 
 /// Creates the request's span. It continues the caller's trace, if there is one.

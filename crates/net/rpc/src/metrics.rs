@@ -13,7 +13,8 @@ pub(crate) const DURATION_SECONDS: [f64; 14] =
 
 flamelake_runtime::metrics! {
     pub(crate) struct Values {
-        duration: HistogramVec = "flamelake_request_duration_seconds", "Time until the response to a request begins.",
+        duration: HistogramVec = "flamelake_request_duration_seconds",
+            "Time until the response to a request begins. A request that its client has abandoned has the status 499.",
             &["method", "route", "status_code"], buckets DURATION_SECONDS.to_vec();
         request_bytes: HistogramVec = "flamelake_request_message_bytes", "Size of request bodies as sent.",
             &["method", "route"], buckets exponential_buckets(1024.0, 4.0, 10);

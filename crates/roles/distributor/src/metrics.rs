@@ -4,11 +4,10 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use flamelake_model::TenantId;
-use flamelake_telemetry::OTHER_TENANTS_LABEL_VALUE;
+use flamelake_telemetry::{TenantLabels, remove_tenant_series};
 use flamelake_tenant_rules::usage_group::{FALLBACK_USAGE_GROUP_NAME, UsageGroup};
-use parking_lot::{Mutex, RwLock};
-use prometheus::core::{Collector, Desc};
-use prometheus::proto::MetricFamily;
+use parking_lot::Mutex;
+use prometheus::core::Collector as _;
 use prometheus::{IntCounterVec, Registry};
 
 use crate::costs::Costs;
@@ -104,30 +103,13 @@ impl CountedGroups {
     }
 }
 
-/// A Prometheus collector that removes the counters of removed tenants before it exports the remaining ones.
-struct CounterExporter(Metrics, Registry);
-
-impl Collector for CounterExporter {
-    fn desc(&self) -> Vec<&Desc> {
-        self.0.counters.by_tenant().into_iter().flat_map(|counters| counters.desc()).collect()
-    }
-
-    fn collect(&self) -> Vec<MetricFamily> {
-        self.0.drop_ended_lives();
-        self.1.gather()
-    }
-}
-
 /// Records metrics per tenant, and limits the number of Prometheus series that they create.
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
     pub(crate) counters: Counters,
     /// The totals per service, for `/api/v1/costs`.
     pub(crate) costs: Arc<Costs>,
-    /// The tenants that have their own counters. The number beside each tenant changes when the tenant is erased and its name is used
-    /// again.
-    tenants: Arc<RwLock<HashMap<TenantId, u64>>>,
-    tenants_max: usize,
+    tenants: Arc<TenantLabels>,
     usage_groups: Arc<Mutex<CountedGroups>>,
     /// The details of recently discarded profiles, for `/api/v1/discarded`.
     pub(crate) refusals: Arc<Refusals>,
@@ -136,63 +118,27 @@ pub(crate) struct Metrics {
 impl Metrics {
     pub(crate) fn register(registry: &Registry, refusals: Refusals, tenants_max: usize) -> Self {
         let own = Registry::new();
-        let metrics = Self {
-            counters: Counters::register(&own),
-            costs: Arc::new(Costs::new(Arc::clone(&refusals.clock), refusals.lives.clone())),
-            tenants: Arc::default(),
-            tenants_max,
-            usage_groups: Arc::default(),
-            refusals: Arc::new(refusals),
-        };
-        flamelake_runtime::metrics::register_metrics_collector(
-            registry,
-            Box::new(CounterExporter(metrics.clone(), own)),
-        );
-        metrics
-    }
-
-    /// Removes the counters of removed tenants. A new tenant with the same name could otherwise read them, and their labels can reveal
-    /// service names.
-    fn drop_ended_lives(&self) {
-        let mut known = self.tenants.write();
-        let ended = known.extract_if(|tenant, life| *life != self.refusals.lives.current_life_number(tenant));
-        let ended: HashSet<String> = ended.map(|(tenant, _)| tenant.to_string()).collect();
-        if ended.is_empty() {
-            return;
-        }
-        for tenant in &ended {
-            self.usage_groups.lock().forget(tenant);
-        }
-        for counters in self.counters.by_tenant() {
-            for series in counters.collect().iter().flat_map(|family| family.get_metric()) {
-                let labels: HashMap<&str, &str> =
-                    series.get_label().iter().map(|label| (label.name(), label.value())).collect();
-                if labels.get("tenant").is_some_and(|tenant| ended.contains(*tenant)) {
-                    counters.remove(&labels).ok();
+        let counters = Counters::register(&own);
+        let usage_groups = Arc::<Mutex<CountedGroups>>::default();
+        let tenants = TenantLabels::new(refusals.lives.clone(), tenants_max, {
+            let counters = counters.clone();
+            let usage_groups = Arc::clone(&usage_groups);
+            move |removed| {
+                for tenant in removed {
+                    usage_groups.lock().forget(tenant);
+                }
+                for counter in counters.by_tenant() {
+                    remove_tenant_series(counter, removed);
                 }
             }
-        }
+        });
+        tenants.export(own, counters.by_tenant().into_iter().flat_map(|counter| counter.desc()).collect(), registry);
+        let costs = Arc::new(Costs::new(Arc::clone(&refusals.clock), refusals.lives.clone()));
+        Self { counters, costs, tenants, usage_groups, refusals: Arc::new(refusals) }
     }
 
-    /// Returns the value of the metric label `tenant`. Without authentication, clients can invent any number of tenants, so tenants beyond
-    /// the limit share one value.
     fn label<'a>(&self, tenant: &'a TenantId) -> &'a str {
-        let life = self.refusals.lives.current_life_number(tenant);
-        let known = self.tenants.read();
-        let counted = known.get(tenant).copied();
-        let is_full = known.len() >= self.tenants_max;
-        drop(known);
-        match counted {
-            Some(counted) if counted == life => return tenant.as_str(),
-            Some(_) => self.drop_ended_lives(),
-            None if is_full => return OTHER_TENANTS_LABEL_VALUE,
-            None => {}
-        }
-        let mut known = self.tenants.write();
-        if known.len() < self.tenants_max {
-            known.insert(tenant.clone(), life);
-        }
-        if known.contains_key(tenant) { tenant.as_str() } else { OTHER_TENANTS_LABEL_VALUE }
+        self.tenants.label(tenant)
     }
 
     pub(crate) fn record_received(&self, tenant: &TenantId, bytes: u64) {

@@ -2,9 +2,6 @@
 
 flamelake_runtime::metrics! {
     pub(crate) struct Metrics {
-        query_seconds: HistogramVec = "flamelake_querier_query_seconds",
-            "Time to answer a query, including the time in the queue, by method and outcome.",
-            &["method", "outcome"], buckets vec![0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0];
         samples: IntCounter = "flamelake_querier_samples_total", "Samples read for queries.";
         profiles: IntCounter = "flamelake_querier_profiles_total", "Profiles read for queries.";
         blocks: IntCounter = "flamelake_querier_blocks_total", "Blocks requested from store-gateways.";

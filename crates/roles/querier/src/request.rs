@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_model::TenantId;
+use parking_lot::Mutex;
 
 use crate::metering::RequestMeter;
 use crate::request_view::RequestView;
@@ -20,4 +21,18 @@ pub(crate) struct RequestState {
     pub(crate) view: Arc<RequestView>,
     /// `None` for a request of the server itself.
     pub(crate) meter: Option<Arc<RequestMeter>>,
+    pub(crate) read: Arc<Mutex<ReadTotals>>,
+}
+
+impl RequestState {
+    pub(crate) fn is_of_client(&self) -> bool {
+        self.meter.is_some()
+    }
+}
+
+/// What the finished queries of a request have read.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ReadTotals {
+    pub(crate) rows: u64,
+    pub(crate) bytes: u64,
 }

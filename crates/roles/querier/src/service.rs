@@ -4,7 +4,7 @@
 //! 2. **Fan out** (`fan_out`): query ingesters and store-gateways. Retry at a newer version if data has moved in the meantime.
 //! 3. **Merge** (`merge`): combine the partial results exactly, within the size limits.
 //!
-//! `running` adds what a request has around its queries: the queue, the deadline and the metrics.
+//! `running` adds what a request has around its queries: the queue, the deadline, and its entry in the `tracker`.
 
 mod running;
 mod stack_filter;
@@ -34,6 +34,7 @@ use crate::metering::RequestMeter;
 use crate::metrics::Metrics;
 use crate::plan::Catalog;
 use crate::request::RequestState;
+use crate::tracker::QueryTracker;
 use crate::trie_cache::TrieCache;
 
 /// The dependencies of a [`Querier`].
@@ -72,7 +73,7 @@ struct Shared {
     fan_out: FanOut,
     limits: Arc<dyn LimitsSource>,
     clock: SharedClock,
-    metrics: Metrics,
+    tracker: Arc<QueryTracker>,
     meter: Arc<UsageMeter>,
     tries: TrieCache,
 }
@@ -114,18 +115,18 @@ impl Querier {
             failover_timeout,
             seen_ring: Arc::default(),
             copies: Arc::default(),
-            metrics: metrics.clone(),
+            metrics,
         };
         let tries = TrieCache::new(config.cache_bytes_max.as_usize());
         Self {
             shared: Arc::new(Shared {
                 meter: Arc::new(UsageMeter::new(limits.lives())),
+                tracker: Arc::new(QueryTracker::new(Arc::clone(&clock), limits.lives(), registry)),
                 config,
                 admission,
                 fan_out,
                 limits,
                 clock,
-                metrics,
                 tries,
             }),
             own_code: None,
@@ -137,9 +138,15 @@ impl Querier {
         &self.shared.meter
     }
 
+    /// Returns the handler of the broadcast requests that list and cancel queries.
+    pub fn tracker(&self) -> &Arc<QueryTracker> {
+        &self.shared.tracker
+    }
+
     /// Drops the cached data of a tenant that was removed.
     pub fn evict_tenant_caches(&self, tenant: &TenantId) {
         self.shared.tries.forget(tenant);
+        self.shared.tracker.forget(tenant);
     }
 }
 
@@ -155,6 +162,7 @@ impl QueryExecutor for Querier {
             is_background: origin == RequestOrigin::Background,
             view: Arc::default(),
             meter: (origin == RequestOrigin::Client).then(meter),
+            read: Arc::default(),
         };
         Arc::new(RunningRequest { querier: self.clone(), state })
     }

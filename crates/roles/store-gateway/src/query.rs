@@ -3,9 +3,9 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use flamelake_api::roles::{CoreConsumer, StoreGatewayQuery};
+use flamelake_api::roles::StoreGatewayQuery;
 use flamelake_block::meta::{BlockMeta, PartitionMeta, Ulid};
-use flamelake_block::reader::{BlockReader, READ_AHEAD_BYTES_MAX};
+use flamelake_block::reader::{BlockReader, READ_AHEAD_BYTES_MAX, ReadCounter};
 use flamelake_debuginfo::{PerQuerySymbolTableLookup, SymbolisedProfileSource};
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampMs, TimestampNs, label_name};
 use flamelake_query_engine::{
@@ -13,7 +13,7 @@ use flamelake_query_engine::{
     execute_query, execute_query_in_context, partitions_with_cached_call_trees,
 };
 use flamelake_query_model::query::{PartialAnswer, Query, Reads};
-use flamelake_runtime::fair::{JobId, PermitGatedFuture};
+use flamelake_runtime::fair::JobId;
 use futures::FutureExt as _;
 use futures::future::try_join_all;
 use tokio::task::JoinSet;
@@ -55,6 +55,7 @@ pub(crate) async fn query(
         exclude_missing,
         tier: if is_background { CacheTier::Background } else { CacheTier::Main },
         job: JobId::unique(),
+        counter: ReadCounter::default(),
         sum: None,
     };
     let attempt = async |memory| {
@@ -65,7 +66,8 @@ pub(crate) async fn query(
             false => Box::pin(read_with_cache(&read, &blocks)).await?.finish().await,
         }
     };
-    let answer = shared.budget.run_query(&read.context.memory, attempt).await?;
+    let mut answer = shared.budget.run_query(&read.context.memory, attempt).await?;
+    answer.stats.block_bytes = read.counter.bytes();
     shared.metrics.samples.inc_by(answer.stats.samples);
     let lookups = read.context.cache.hits_and_misses();
     shared.metrics.sums_computed.inc_by(lookups.misses);
@@ -85,6 +87,7 @@ struct BlockRead {
     exclude_missing: bool,
     tier: CacheTier,
     job: JobId,
+    counter: ReadCounter,
     /// If set, this builder adds up the samples of all blocks by stack, so that later queries of the same service can reuse the totals.
     /// Reading a block then returns a partial answer only for the rows that the builder could not take.
     sum: Option<Arc<ServiceSumBuilder>>,
@@ -231,9 +234,9 @@ fn parse(shared: &GatewayState, request: &StoreGatewayQuery) -> Result<Vec<Ulid>
 }
 
 impl BlockRead {
-    /// Runs a part of the query in its turns on the CPU cores.
-    fn compute<F: Future>(&self, part: F) -> PermitGatedFuture<CoreConsumer, F> {
-        self.shared.budget.compute(&self.tenant, part).part_of(self.job)
+    /// Runs a part of the query in its turns on the CPU cores, and counts the bytes that it reads.
+    fn compute<F: Future>(&self, part: F) -> impl Future<Output = F::Output> + use<F> {
+        self.shared.budget.compute(&self.tenant, self.counter.count_reads_of(part)).part_of(self.job)
     }
 
     async fn execute_all(self, block: Ulid) -> Result<BlockAnswer, StatusError> {

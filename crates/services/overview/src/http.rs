@@ -6,10 +6,12 @@ use axum::extract::{RawQuery, State};
 use axum::response::Response;
 use axum::routing::get;
 use axum::{Json, Router};
+use flamelake_detection::incident::changes::ChangeWindow;
 use flamelake_detection::overview::{BadgeList, ServiceOverviewResponse};
 use flamelake_model::{HOUR_MS, PossiblyIncompleteAnswer, StatusError};
+use flamelake_query_frontend::QueryDescription;
 use flamelake_query_frontend::http::selector::split;
-use flamelake_query_frontend::http::{Params, compress_responses, json};
+use flamelake_query_frontend::http::{Params, compress_responses, json, time};
 use flamelake_query_frontend::notices::{RequestHead, add_header};
 use flamelake_query_frontend::owners::NarrowedRequest;
 use flamelake_query_frontend::request::Request;
@@ -33,6 +35,7 @@ impl Overviews {
         let routes = Routes { api: self.clone(), tenancy };
         let searches = Router::new()
             .route("/api/v1/readings/why-empty", get(why_empty))
+            .route("/api/v1/overview/changes", get(changes))
             .route("/api/v1/traces", get(trace))
             .route("/api/v1/traces/ids", get(ids));
         let searches = compress_responses(searches).with_state(Arc::new(routes.clone()));
@@ -83,7 +86,8 @@ async fn overview(
     let OverviewRoutes { routes, findings, .. } = &*state;
     let Scope { request, selector, range, .. } = Scope::new(routes, &head, &Params::new(query))?;
     let read = Box::pin(read_overview(&routes.api, &request, &selector, range, &**findings));
-    let overview = routes.api.frontend.run(&request, "overview", read).await?;
+    let description = QueryDescription::new("overview", &selector, range);
+    let overview = routes.api.frontend.run(&request, description, read).await?;
     json(overview.map(|overview| move || Ok(overview))).await
 }
 
@@ -126,11 +130,39 @@ async fn badges(
         let result = shared_badges.join(lives, request.shows_tenant, &selector, range, api.frontend.now().0.0);
         // Only the request that searches waits in the queue.
         let search = Box::pin(api.list_badges(&request, &selector, range, &**findings));
-        let computed = result.get_or_try_init(|| api.frontend.run(&request, "marks", search)).await?.clone();
+        let description = QueryDescription::new("marks", &selector, range);
+        let computed = result.get_or_try_init(|| api.frontend.run(&request, description, search)).await?.clone();
         badges = BadgeList::join([badges, computed.value]);
         excluded = computed.excluded;
     }
     json(PossiblyIncompleteAnswer { value: move || Ok(badges), excluded }).await
+}
+
+async fn changes(
+    State(routes): State<Arc<Routes>>,
+    head: RequestHead,
+    RawQuery(query): RawQuery,
+) -> Result<Response, HttpError> {
+    let params = Params::new(query);
+    let api = &routes.api;
+    let now = api.frontend.now().0;
+    let parse = |name: &str| match params.get(name).trim() {
+        "" => Ok(None),
+        text => time::parse(name, text, now).map(|at| Some(at.0)),
+    };
+    let window = ChangeWindow::new(parse("since")?, parse("until")?, now.0)?;
+    let range = (window.span().from_ms.max(0), window.until_ms);
+    let (_, selector) = split("query", params.get("query"))?;
+    let request = routes.request(&head)?.narrow_to_all(&[&selector]);
+    let rank = Box::pin(async {
+        let (NarrowedRequest { request, note }, selector) =
+            api.frontend.narrow_overview(&request, &selector, range).await?;
+        let mut ranking = Box::pin(api.rank_changes(&request, &selector, window)).await?;
+        ranking.notes.splice(0..0, note);
+        Ok(ranking.present())
+    });
+    let ranking = api.frontend.run(&request, QueryDescription::new("changes", &selector, range), rank).await?;
+    json(ranking.map(|ranking| move || Ok(ranking))).await
 }
 
 async fn trace(
@@ -142,7 +174,8 @@ async fn trace(
     let Scope { request, selector, range, .. } = Scope::new(&routes, &head, &params)?;
     let readings = TraceOrSpanId::list_readings(params.get("id"))?;
     let find = Box::pin(routes.api.find_trace(&request, &readings, &selector, range));
-    let mut report = routes.api.frontend.run(&request, "trace", find).await?;
+    let description = QueryDescription::new("trace", &selector, range);
+    let mut report = routes.api.frontend.run(&request, description, find).await?;
     let RequestIds { traces, spans } = RequestIds::find(params.get("id"));
     let count = traces.len() + spans.len();
     if count > 1 {
@@ -166,6 +199,7 @@ async fn why_empty(
 ) -> Result<Response, HttpError> {
     let Scope { request, kind, selector, range } = Scope::new(&routes, &head, &Params::new(query))?;
     let explain = Box::pin(routes.api.explain_empty(&request, &kind, &selector, range));
-    let reason = routes.api.frontend.run(&request, "why-empty", explain).await?;
+    let description = QueryDescription::new("why-empty", format!("{kind}{selector}"), range);
+    let reason = routes.api.frontend.run(&request, description, explain).await?;
     json(reason.map(|reason| move || Ok(reason))).await
 }

@@ -8,6 +8,7 @@ use flamelake_promql::document::json_string_literal;
 use flamelake_promql::{
     DEFAULT_LOOKBACK_MS, DurationMsDisplay, EvaluationTimes, ParsedPromqlQuery, PromqlEvaluationRequest,
 };
+use flamelake_query_frontend::QueryDescription;
 use flamelake_query_frontend::notices::RequestHead;
 use flamelake_query_frontend::request::Request;
 use flamelake_rpc::TenancyMode;
@@ -30,6 +31,13 @@ pub(super) struct ApiRequest {
     pub(super) params: Params,
 }
 
+impl ApiRequest {
+    /// Describes a request whose selectors are in the parameter `match[]`.
+    pub(super) fn describe_matches(&self, method: &'static str, range: (i64, i64)) -> QueryDescription {
+        QueryDescription::new(method, self.params.all("match[]").collect::<Vec<_>>().join(" "), range)
+    }
+}
+
 /// An error in the format of the Prometheus API.
 #[derive(Debug)]
 pub(super) struct ApiError {
@@ -49,8 +57,8 @@ impl Prometheus {
         query_string: Option<&str>,
         form: &[u8],
     ) -> Result<ApiRequest, ApiError> {
-        let request =
-            self.api.frontend.begin_labelled_request(&self.tenancy.tenants(&head.headers)?, true, head.notices.clone());
+        let tenants = self.tenancy.tenants(&head.headers)?;
+        let request = self.api.frontend.begin_labelled_request(&tenants, &head.headers, true, head.notices.clone());
         Ok(ApiRequest { request, params: Params::new(query_string, form) })
     }
 
@@ -58,7 +66,7 @@ impl Prometheus {
     pub(super) async fn run<T: Send>(
         &self,
         call: &ApiRequest,
-        method: &'static str,
+        description: QueryDescription,
         work: BoxFuture<'_, Result<T, StatusError>>,
     ) -> Result<PossiblyIncompleteAnswer<T>, ApiError> {
         let timeout = call.params.duration("timeout")?;
@@ -78,7 +86,7 @@ impl Prometheus {
                 }
             }
         };
-        let result = self.api.frontend.run(&call.request, method, limited).await;
+        let result = self.api.frontend.run(&call.request, description, limited).await;
         result.map_err(|error| match error.code {
             // The queue was full. Report 503 instead of 422, because the query itself is valid and can be retried.
             ErrorCode::ResourceExhausted if !begun => ApiError::new(503, "unavailable", error),

@@ -38,6 +38,7 @@ pub(super) async fn federate(
         let query = promql::parse_promql_query(text).map_err(|error| invalid("match[]", &error.message))?;
         requests.push(state.build_request(&call, query, steps, true)?);
     }
+    let description = call.describe_matches("promql-federate", (steps.start, steps.start));
     let source = ProfileSource::new(&state.api, &call.request);
     let work = async {
         let mut samples = Samples::new();
@@ -52,8 +53,7 @@ pub(super) async fn federate(
         }
         Ok(samples)
     };
-    let PossiblyIncompleteAnswer { value: samples, excluded } =
-        state.run(&call, "promql-federate", Box::pin(work)).await?;
+    let PossiblyIncompleteAnswer { value: samples, excluded } = state.run(&call, description, Box::pin(work)).await?;
     let accepted = head.headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default();
     let utf8 = accepted.replace(' ', "").contains("escaping=allow-utf-8");
     let kind = if utf8 {

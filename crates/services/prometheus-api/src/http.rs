@@ -10,6 +10,7 @@ use axum::routing::get;
 use flamelake_model::{ErrorCode, PossiblyIncompleteAnswer, StatusError};
 use flamelake_promql::document::{PrometheusResponseData, json_string_literal};
 use flamelake_promql::{self as promql, EvaluationTimes, parse_promql_query};
+use flamelake_query_frontend::QueryDescription;
 use flamelake_query_frontend::http::compress_responses;
 use flamelake_query_frontend::notices::{PARTIAL_HEADER, RequestHead, add_header, partial_header};
 use flamelake_rpc::TenancyMode;
@@ -117,11 +118,12 @@ async fn evaluate(
     let limit = call.params.limit()?;
     // Parse first, so that an invalid query takes no slot in the queue.
     let query = parse_promql_query(call.params.get("query")).map_err(query_param_error)?;
+    let description = QueryDescription::new(method, call.params.get("query"), (steps.start, steps.last_ms()));
     let request = state.build_request(call, query, steps, instant)?;
     let source = ProfileSource::new(&state.api, &call.request);
     let work = promql::evaluate_to_json(&source, request, limit);
     let PossiblyIncompleteAnswer { value: PrometheusResponseData { data, is_cut }, excluded } =
-        state.run(call, method, Box::pin(work)).await?;
+        state.run(call, description, Box::pin(work)).await?;
     Ok(answer(call, &data, &excluded, is_cut, source.warnings()))
 }
 
@@ -134,7 +136,7 @@ async fn label_names(
     let call = state.call(&head, query_string.as_deref(), &form)?;
     let request = MetadataQuery::new(&state.api, &call.params)?;
     let names = labels::names(&state.api, &call.request, &request);
-    let names = state.run(&call, "promql-labels", Box::pin(names)).await?;
+    let names = state.run(&call, call.describe_matches("promql-labels", request.range()), Box::pin(names)).await?;
     list_response(&call, names, json_string_literal).await
 }
 
@@ -154,7 +156,8 @@ async fn label_values(
     }
     let request = MetadataQuery::new(&state.api, &call.params)?;
     let values = labels::values(&state.api, &call.request, &request, &name);
-    let values = state.run(&call, "promql-label-values", Box::pin(values)).await?;
+    let values =
+        state.run(&call, call.describe_matches("promql-label-values", request.range()), Box::pin(values)).await?;
     list_response(&call, values, json_string_literal).await
 }
 
@@ -170,7 +173,7 @@ async fn series(
         return Err(StatusError::invalid_argument("no match[] parameter provided").into());
     }
     let sets = labels::series(&state.api, &call.request, &request);
-    let sets = state.run(&call, "promql-series", Box::pin(sets)).await?;
+    let sets = state.run(&call, call.describe_matches("promql-series", request.range()), Box::pin(sets)).await?;
     list_response(&call, sets, str::to_owned).await
 }
 

@@ -36,6 +36,10 @@ impl MetadataQuery {
         Ok(Self { selectors: selectors(params)?, start: start.max(1), end: end.max(1) })
     }
 
+    pub(crate) fn range(&self) -> (i64, i64) {
+        (self.start, self.end)
+    }
+
     /// Returns each selected metric with the profiles to read for it, or `None` if the range is older than the look-back limit.
     async fn selected(
         &self,

@@ -18,7 +18,9 @@ use axum::routing::get;
 use flamelake_api::flamebearer::FlamebearerDocument;
 use flamelake_api::types::v1 as types;
 use flamelake_model::{HOUR_MS, PossiblyIncompleteAnswer, StatusError, TimestampMs, label_name};
+use flamelake_query_frontend::QueryDescription;
 use flamelake_query_frontend::check::{SeriesInput, StacktracesInput};
+use flamelake_query_frontend::describe::Describe as _;
 use flamelake_query_frontend::http::selector::{self, TypedSelector};
 use flamelake_query_frontend::http::step::step_seconds;
 use flamelake_query_frontend::http::{GROUP_BY_MAX, Params, answer, compress_responses, json};
@@ -82,14 +84,16 @@ async fn render(
     let (from, until) = params.range(["from", "until"], HOUR_MS, api.frontend.now().0)?;
     let request = request.narrow_to_all(&[&query.selector]);
     let stacktraces = stacktraces(&query, (from, until), &params);
+    let description = stacktraces.describe("render");
     let as_text = |body: Body| ([(header::CONTENT_TYPE, "text/plain; charset=utf-8")], body).into_response();
     match params.format(&["json", "dot", "collapsed", "pprof"])? {
         "dot" => {
-            let text = api.frontend.run(&request, "render", api.dot(&request, &stacktraces)).await?;
+            let text = api.frontend.run(&request, description, api.dot(&request, &stacktraces)).await?;
             return Ok(answer(text, |text| as_text(text.into())));
         }
         "collapsed" => {
-            let tree = api.frontend.run(&request, "render", collapsed::read_tree(api, &request, &stacktraces)).await?;
+            let tree =
+                api.frontend.run(&request, description, collapsed::read_tree(api, &request, &stacktraces)).await?;
             return Ok(answer(tree, |tree| as_text(collapsed::write_lines(&tree))));
         }
         "pprof" => return pprof::respond(api, &request, &stacktraces).await,
@@ -121,7 +125,7 @@ async fn render(
         futures::try_join!(api.flamegraph(&request, &stacktraces), api.series(&request, &series), Box::pin(ungrouped))
     };
     let PossiblyIncompleteAnswer { value: (graph, points, ungrouped), excluded } =
-        Box::pin(api.frontend.run(&request, "render", all)).await?;
+        Box::pin(api.frontend.run(&request, description, all)).await?;
     let document = move || {
         let groups = series.group_by.first().map(|label| axis.groups(label, &points)).transpose()?;
         Ok(FlamebearerDocument::from_flame_graph(
@@ -152,8 +156,9 @@ async fn render_diff(
     let now = api.frontend.now().0;
     let left_input = stacktraces(&left, params.range(["leftFrom", "leftUntil"], HOUR_MS, now)?, &params);
     let right_input = stacktraces(&right, params.range(["rightFrom", "rightUntil"], HOUR_MS, now)?, &params);
+    let description = right_input.add_to(left_input.describe("render-diff"));
     let graph =
-        Box::pin(api.frontend.run(&request, "render-diff", api.diff(&request, &left_input, &right_input))).await?;
+        Box::pin(api.frontend.run(&request, description, api.diff(&request, &left_input, &right_input))).await?;
     json(graph.map(|graph| move || Ok(FlamebearerDocument::from_diff(graph, &left.profile_type)))).await
 }
 
@@ -172,8 +177,9 @@ async fn label_values(
         name => name.to_owned(),
     };
     let (start, end, matchers) = label_query_params(&params, api)?;
+    let description = QueryDescription::new("label-values", matchers.join(" "), (start, end));
     let message = types::LabelValuesRequest { name, start, end, matchers };
-    let values = api.frontend.run(&request, "label-values", api.label_values(&request, message)).await?;
+    let values = api.frontend.run(&request, description, api.label_values(&request, message)).await?;
     json(values.map(|values| move || Ok(values))).await
 }
 
@@ -187,8 +193,9 @@ async fn label_names(
     let params = Params::new(query);
     let api = &routes.api;
     let (start, end, matchers) = label_query_params(&params, api)?;
+    let description = QueryDescription::new("label-names", matchers.join(" "), (start, end));
     let message = types::LabelNamesRequest { start, end, matchers };
-    let names = api.frontend.run(&request, "label-names", api.label_names(&request, message)).await?;
+    let names = api.frontend.run(&request, description, api.label_names(&request, message)).await?;
     json(names.map(|names| move || Ok(names))).await
 }
 

@@ -1,5 +1,7 @@
 //! Serves `querier.v1.QuerierService` on the public port. This module only converts requests to inputs and answers to responses.
 
+mod describe;
+
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -14,6 +16,7 @@ use flamelake_query_frontend::request::Request;
 use flamelake_query_model::query::kind::GoPgoOptions;
 use flamelake_rpc::{MethodIdempotence, RequestContext, ResponseWithHeaders, RpcRouter};
 
+use self::describe::describe;
 use crate::render::ProfileConsumer;
 use crate::{PyroscopeApi, about};
 
@@ -26,7 +29,8 @@ macro_rules! in_turn {
             let api = api.clone();
             async move {
                 let request = begin_request(&api, &context);
-                let call = Box::pin(api.frontend.run(&request, $name, $handler(&api, &request, message)));
+                let description = describe($name, &message);
+                let call = Box::pin(api.frontend.run(&request, description, $handler(&api, &request, message)));
                 call.await.map(|answer| reply(&request, answer))
             }
         }
@@ -84,7 +88,7 @@ fn stacktraces(router: RpcRouter, api: PyroscopeApi, answers: Arc<dyn Stacktrace
                 let request = begin_request(&api, &context);
                 let range = (message.start, message.end);
                 let selector = message.label_selector.clone();
-                let answer = answers.merge_stacktraces(context.tenants.as_slice(), message).await?;
+                let answer = answers.merge_stacktraces(context.tenants.as_slice(), &request.caller, message).await?;
                 // The query is a request of its own, because it may run in another task. So the notices of this one are made here.
                 api.frontend.range_clamp(&request, range, &selector, &[]);
                 Ok(reply(&request, answer.map(FastEncodingStacktracesResponse)))
@@ -98,22 +102,30 @@ impl StacktraceMerger for PyroscopeApi {
     async fn merge_stacktraces(
         &self,
         tenants: &[TenantId],
+        caller: &str,
         message: v1::SelectMergeStacktracesRequest,
     ) -> Result<PossiblyIncompleteAnswer<v1::SelectMergeStacktracesResponse>, StatusError> {
         if message.r#async.as_ref().is_some_and(|wanted| wanted.r#type == v1::AsyncQueryType::Force as i32) {
             return Err(StatusError::unimplemented(
-                "asynchronous queries are disabled: send the request without the field async, or set query-frontend.async-queries-enabled",
+                "asynchronous queries are disabled: send the request without the field async, or ask the operator to set query-frontend.async-queries-enabled",
             ));
         }
         // Support for UTF-8 label names does not matter here, because the response contains no label names.
-        let request = self.frontend.begin_request(tenants, false, Notices::default());
+        let request =
+            Request { caller: caller.into(), ..self.frontend.begin_request(tenants, false, Notices::default()) };
+        let description = describe("SelectMergeStacktraces", &message);
         let call = merge_stacktraces(self, &request, message);
-        Box::pin(self.frontend.run(&request, "SelectMergeStacktraces", call)).await
+        Box::pin(self.frontend.run(&request, description, call)).await
     }
 }
 
 fn begin_request(api: &PyroscopeApi, context: &RequestContext) -> Request {
-    api.frontend.begin_labelled_request(&context.tenants, context.utf8_label_names, Notices::default())
+    api.frontend.begin_labelled_request(
+        &context.tenants,
+        &context.headers,
+        context.utf8_label_names,
+        Notices::default(),
+    )
 }
 
 fn reply<T>(request: &Request, answer: PossiblyIncompleteAnswer<T>) -> ResponseWithHeaders<T> {

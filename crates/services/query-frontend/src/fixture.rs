@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{
-    Budget, ExecutionLimits, ProfileAbsenceQuery, QuerierRequest, QueryExecutor, RequestOrigin, RequestWork,
+    Budget, ExecutionLimits, ProfileAbsenceQuery, QuerierRequest, QueryDescription, QueryExecutor, RequestOrigin,
+    RequestWork,
 };
 use flamelake_config::Limits;
 use flamelake_model::hourly::HourlySumsBlock;
@@ -61,7 +62,13 @@ impl QueryExecutor for FixedResults {
 
 #[async_trait]
 impl QuerierRequest for FixedResults {
-    async fn run_when_admitted(&self, _: &'static str, _: usize, work: RequestWork<'_>) -> Result<(), StatusError> {
+    async fn run_when_admitted(
+        &self,
+        _: QueryDescription,
+        _: &str,
+        _: usize,
+        work: RequestWork<'_>,
+    ) -> Result<(), StatusError> {
         work.await
     }
 

@@ -32,7 +32,7 @@ impl QueryFrontend {
     /// Begins the request of a plain HTTP route.
     pub fn begin_http_request(&self, tenancy: TenancyMode, head: &RequestHead) -> Result<Request, StatusError> {
         // Pass `false` to hide UTF-8 label names. These HTTP routes are older than such names, so their clients may not support them.
-        Ok(self.begin_labelled_request(&tenancy.tenants(&head.headers)?, false, head.notices.clone()))
+        Ok(self.begin_labelled_request(&tenancy.tenants(&head.headers)?, &head.headers, false, head.notices.clone()))
     }
 }
 

@@ -8,6 +8,7 @@
 
 pub mod service;
 pub mod request;
+pub mod describe;
 pub mod check;
 pub mod limits;
 pub mod range_clamp;
@@ -28,4 +29,5 @@ pub mod error;
 mod metrics;
 pub mod fixture;
 
+pub use flamelake_api::roles::QueryDescription;
 pub use service::{QueryFrontend, QueryFrontendDeps};

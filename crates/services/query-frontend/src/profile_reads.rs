@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
+use flamelake_api::roles::{ProfileQueryRunner, QueryDescription, QueryPriority};
 use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::{ErrorCode, PossiblyIncompleteAnswer, StatusError, TenantId};
 use flamelake_query_model::coverage::Coverage;
@@ -81,7 +81,8 @@ impl QueryFrontend {
             }
             self.sleep(YIELD_PAUSE).await;
         }
-        let PossiblyIncompleteAnswer { value, excluded } = self.run(request, "Findings", call).await?;
+        let PossiblyIncompleteAnswer { value, excluded } =
+            self.run(request, QueryDescription::of_method("Findings"), call).await?;
         match excluded.first() {
             None => Ok(value),
             Some(what) => Err(StatusError::new(ErrorCode::DataLoss, format!("some data could not be read: {what}"))),

@@ -17,6 +17,8 @@ use crate::notices::Notices;
 pub struct Request {
     /// The tenants whose profiles are read.
     pub tenants: Arc<[TenantId]>,
+    /// Who has sent the request, for its log line. Empty for a request of the server itself.
+    pub caller: Arc<str>,
     /// The limits of these tenants.
     pub limits: Arc<RequestLimits>,
     /// Whether results, notices and errors name their tenant.

@@ -11,16 +11,17 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{Budget, ExecutionLimits, QueryExecutor, RequestOrigin};
+use flamelake_api::roles::{Budget, ExecutionLimits, QueryDescription, QueryExecutor, RequestOrigin};
 use flamelake_config::{Limits, LimitsSource};
 use flamelake_model::selector::Selector;
 use flamelake_model::{PossiblyIncompleteAnswer, StatusError, TenantId, TenantLife, TimeRange, TimestampNs};
 use flamelake_query_model::query::{PartialResult, Query, Reads, Selection};
-use flamelake_rpc::RequestTenants;
+use flamelake_rpc::{RequestTenants, read_query_caller};
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 use futures::TryFutureExt as _;
+use http::HeaderMap;
 use prometheus::Registry;
 
 pub use self::top_k::WeightedSelections;
@@ -86,14 +87,16 @@ impl QueryFrontend {
         Request { utf8_label_names, notices, ..self.begin(tenants, RequestOrigin::Client) }
     }
 
-    /// Like [`Self::begin_request`], for a response that can name the tenant of each result.
+    /// Like [`Self::begin_request`], for a response that can name the tenant of each result. The `headers` name the caller.
     pub fn begin_labelled_request(
         &self,
         tenants: &RequestTenants,
+        headers: &HeaderMap,
         utf8_label_names: bool,
         notices: Notices,
     ) -> Request {
-        self.begin_request(tenants.as_slice(), utf8_label_names, notices).showing_tenant(tenants.may_be_several())
+        let request = self.begin_request(tenants.as_slice(), utf8_label_names, notices);
+        Request { caller: read_query_caller(headers).into(), ..request }.showing_tenant(tenants.may_be_several())
     }
 
     /// Begins a request of the server itself, which does not count towards the tenant's usage.
@@ -113,6 +116,7 @@ impl QueryFrontend {
         };
         Request {
             tenants: tenants.into(),
+            caller: Arc::default(),
             limits: Arc::new(tenants.iter().map(read_limits).collect()),
             shows_tenant: tenants.len() > 1,
             began: self.now(),
@@ -151,17 +155,17 @@ impl QueryFrontend {
         request.tenants.iter().map(|tenant| lives.current(tenant)).collect()
     }
 
-    /// Queues a call and runs it within `querier.timeout`. Records its duration by method and outcome. Dropping the future cancels the
-    /// call.
+    /// Queues a call and runs it within `querier.timeout`. The querier counts and logs it by its `description`, and may
+    /// block it. Dropping the future cancels the call.
     pub async fn run<T: Send>(
         &self,
         request: &Request,
-        method: &'static str,
+        description: QueryDescription,
         call: impl Future<Output = Result<T, StatusError>> + Send,
     ) -> Result<PossiblyIncompleteAnswer<T>, StatusError> {
         let mut answer = None;
         let work = Box::pin(call.map_ok(|value| answer = Some(value)));
-        request.querier.run_when_admitted(method, self.limits(request).concurrency, work).await?;
+        request.querier.run_when_admitted(description, &request.caller, self.limits(request).concurrency, work).await?;
         Ok(PossiblyIncompleteAnswer {
             value: answer.expect("a call that succeeds stores its answer"),
             excluded: request.list_excluded(),

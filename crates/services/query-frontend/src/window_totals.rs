@@ -3,7 +3,9 @@
 mod averages;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{ProfileAbsenceQuery, ProfileTotalsQuery, ProfileTotalsReader, SeriesGroupAggregate};
+use flamelake_api::roles::{
+    ProfileAbsenceQuery, ProfileTotalsQuery, ProfileTotalsReader, QueryDescription, SeriesGroupAggregate,
+};
 use flamelake_model::{PossiblyIncompleteAnswer, StatusError};
 use flamelake_query_model::query::{FunctionTimeSeries, PartialTimeSeries, Query};
 use flamelake_tenant_rules::recording_rule::RecordingRuleAggregation;
@@ -26,7 +28,7 @@ impl ProfileTotalsReader for QueryFrontend {
                 Some(function) => Box::pin(self.totals_of(function, &request, &query)).await,
             }
         };
-        Box::pin(self.run(&request, "RecordingRule", asked)).await
+        Box::pin(self.run(&request, QueryDescription::of_method("RecordingRule"), asked)).await
     }
 
     async fn is_silent(&self, query: ProfileAbsenceQuery) -> bool {

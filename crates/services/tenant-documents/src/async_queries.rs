@@ -140,7 +140,12 @@ impl AsyncQueries {
         }
     }
 
-    async fn submit(&self, tenant: &TenantId, request: v1::SelectMergeStacktracesRequest) -> Result<Id, StatusError> {
+    async fn submit(
+        &self,
+        tenant: &TenantId,
+        caller: &str,
+        request: v1::SelectMergeStacktracesRequest,
+    ) -> Result<Id, StatusError> {
         let max = self.shared.limits.for_tenant(tenant).max_async_query_concurrency;
         if max == 0 {
             return Err(StatusError::unimplemented(
@@ -155,7 +160,7 @@ impl AsyncQueries {
             self.shared.store.withdraw(tenant, &id).await;
             return Err(refused);
         }
-        let task = Task { queries: self.clone(), tenant: tenant.clone(), id, _slot: slot };
+        let task = Task { queries: self.clone(), tenant: tenant.clone(), caller: caller.to_owned(), id, _slot: slot };
         self.shared.tasks.spawn(task.run(request));
         Ok(id)
     }
@@ -224,10 +229,11 @@ impl StacktraceMerger for AsyncQueries {
     async fn merge_stacktraces(
         &self,
         tenants: &[TenantId],
+        caller: &str,
         mut request: v1::SelectMergeStacktracesRequest,
     ) -> Result<PossiblyIncompleteAnswer<v1::SelectMergeStacktracesResponse>, StatusError> {
         let wanted = request.r#async.take().filter(|wanted| wanted.r#type == v1::AsyncQueryType::Force as i32);
-        let Some(wanted) = wanted else { return self.shared.querier.merge_stacktraces(tenants, request).await };
+        let Some(wanted) = wanted else { return self.shared.querier.merge_stacktraces(tenants, caller, request).await };
         let [tenant] = tenants else {
             return Err(StatusError::invalid_argument(format!(
                 "an asynchronous query requires exactly one tenant, but the request names {} tenants",
@@ -237,7 +243,7 @@ impl StacktraceMerger for AsyncQueries {
         if !wanted.request_id.is_empty() {
             return self.poll(tenant, &wanted.request_id).await;
         }
-        let id = self.submit(tenant, request).await?;
+        let id = self.submit(tenant, caller, request).await?;
         Ok(status_response(&id, v1::AsyncQueryStatus::InProgress, String::new()))
     }
 }
@@ -246,6 +252,7 @@ impl StacktraceMerger for AsyncQueries {
 struct Task {
     queries: AsyncQueries,
     tenant: TenantId,
+    caller: String,
     id: Id,
     _slot: Slot,
 }
@@ -267,7 +274,7 @@ impl Task {
 
     async fn query(&self, request: v1::SelectMergeStacktracesRequest) -> Outcome {
         let Shared { querier, result_bytes_max: bytes_max, .. } = &*self.queries.shared;
-        let answer = match querier.merge_stacktraces(std::slice::from_ref(&self.tenant), request).await {
+        let answer = match querier.merge_stacktraces(std::slice::from_ref(&self.tenant), &self.caller, request).await {
             Ok(answer) => answer,
             Err(error) => return Outcome::Failure { error: format!("{}: {error}", error.code) },
         };

@@ -258,6 +258,7 @@ impl From<QueryStats> for v1::QueryStats {
         Self {
             samples: stats.samples,
             profiles: stats.profiles,
+            block_bytes: stats.block_bytes,
             excluded: stats.excluded,
             ring_epoch: stats.ring_epoch,
             head_start_ns: stats.head_start.map(|start| start.0),
@@ -273,6 +274,7 @@ impl From<v1::QueryStats> for QueryStats {
         Self {
             samples: stats.samples,
             profiles: stats.profiles,
+            block_bytes: stats.block_bytes,
             excluded: stats.excluded,
             ring_epoch: stats.ring_epoch,
             head_start: stats.head_start_ns.map(TimestampNs),

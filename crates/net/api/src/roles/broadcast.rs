@@ -17,6 +17,8 @@ pub enum ClusterBroadcastTopic {
     StoredBytes = 3,
     /// Requests for how far the checks for findings have got. Sent to queriers.
     Checks = 4,
+    /// Requests that list or cancel the queries of clients. Sent to queriers.
+    Queries = 5,
 }
 
 /// One cluster member's response to a broadcast request.

@@ -16,10 +16,12 @@ use crate::querier::v1::{SelectMergeStacktracesRequest, SelectMergeStacktracesRe
 /// Answers the RPC method `SelectMergeStacktraces`.
 #[async_trait]
 pub trait StacktraceMerger: Send + Sync {
-    /// Merges the matching profiles of all `tenants` and returns them in the format that the request names.
+    /// Merges the matching profiles of all `tenants` and returns them in the format that the request names. `caller` is for the query's
+    /// log line.
     async fn merge_stacktraces(
         &self,
         tenants: &[TenantId],
+        caller: &str,
         request: SelectMergeStacktracesRequest,
     ) -> Result<PossiblyIncompleteAnswer<SelectMergeStacktracesResponse>, StatusError>;
 }

@@ -8,8 +8,9 @@ use flamelake_model::hourly::HourlySumsBlock;
 use flamelake_model::{StatusError, TenantId, TimestampMs};
 use flamelake_query_model::query::{PartialAnswer, Query};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
+use serde::{Deserialize, Serialize};
 
-use super::ProfileAbsenceQuery;
+use super::{ProfileAbsenceQuery, QueryDescription};
 
 /// The work of one request, which may run any number of queries.
 pub type RequestWork<'a> = Pin<Box<dyn Future<Output = Result<(), StatusError>> + Send + 'a>>;
@@ -24,6 +25,15 @@ pub enum RequestOrigin {
     /// The periodic checks for findings (docs/design/queries.md#background-requests). Their results are not cached, and what they know of
     /// the bucket may be minutes old.
     Background,
+}
+
+/// A broadcast request of the topic `Queries`. Each querier responds with a list of `flamelake_wire::queries::ListedQuery`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum QueryListRequest {
+    /// Lists the running and the recently slow queries of clients, for one tenant or for all.
+    List(Option<String>),
+    /// Cancels the query with this id. The response has that query, if this querier knows it.
+    Cancel(String),
 }
 
 /// What one query may use.
@@ -62,11 +72,13 @@ pub trait QueryExecutor: Send + Sync {
 /// One request in the querier. Its queries share the tenants, the deadline, the version of each catalog and the meter.
 #[async_trait]
 pub trait QuerierRequest: std::fmt::Debug + Send + Sync {
-    /// Waits for a permit in the queue and then runs `work`, both before the deadline. The time is recorded under `method`. At most
-    /// `concurrency_max` requests of these tenants run at once; 0 = no limit. Dropping the future cancels the work.
+    /// Waits for a permit in the queue and then runs `work`, both before the deadline. At most `concurrency_max` requests of these
+    /// tenants run at once; 0 = no limit. Dropping the future cancels the work. A client's request is logged with its `description` and
+    /// its `caller`, and an operator can block or cancel it.
     async fn run_when_admitted(
         &self,
-        method: &'static str,
+        description: QueryDescription,
+        caller: &str,
         concurrency_max: usize,
         work: RequestWork<'_>,
     ) -> Result<(), StatusError>;

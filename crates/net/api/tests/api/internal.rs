@@ -345,6 +345,7 @@ fn answer(result: PartialResult) -> PartialAnswer {
         stats: QueryStats {
             samples: 1,
             profiles: 2,
+            block_bytes: 3,
             excluded: vec!["X: cut".to_owned()],
             ring_epoch: 7,
             head: Some(head_contents()),

@@ -3,17 +3,18 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{ExecutionLimits, QuerierRequest, RequestWork};
+use flamelake_api::roles::{ExecutionLimits, QuerierRequest, QueryDescription, RequestWork};
 use flamelake_call_tree::top_k::WholeSums;
 use flamelake_model::hourly::HourlySumsBlock;
 use flamelake_model::{StatusError, TenantId};
-use flamelake_query_model::query::{Kind, PartialAnswer, PartialResult, Query};
+use flamelake_query_model::query::{Kind, PartialAnswer, PartialResult, Query, QueryStats};
 use flamelake_runtime::admission::QueueFull;
 use tracing::Instrument as _;
 
 use super::{Querier, sums};
 use crate::error::QuerierError;
 use crate::request::RequestState;
+use crate::tracker::{BLOCKED, TrackedQuery};
 
 pub(super) struct RunningRequest {
     pub(super) querier: Querier,
@@ -30,19 +31,29 @@ impl std::fmt::Debug for RunningRequest {
 impl QuerierRequest for RunningRequest {
     async fn run_when_admitted(
         &self,
-        method: &'static str,
+        description: QueryDescription,
+        caller: &str,
         concurrency_max: usize,
         work: RequestWork<'_>,
     ) -> Result<(), StatusError> {
         let shared = &*self.querier.shared;
         let tenants = &self.state.tenants;
-        let started = shared.clock.monotonic();
+        let tracked = shared.tracker.begin(&self.state, &description, caller);
+        if let Some(blocked) = self.find_blocking_rule(&description) {
+            tracked.end(BLOCKED);
+            return Err(StatusError::from_error_with_code(&blocked));
+        }
         let _removal_watch = shared.tries.watch_for_removal(shared.limits.lives(), tenants);
+        let method = description.method;
         let span = tracing::trace_span!(target: "flamelake::span", "query", method, tenants = tenants.len());
-        let result = self.run_until_deadline(self.wait_and_run(concurrency_max, work)).instrument(span).await;
-        let outcome = result.as_ref().map_or_else(|error| error.code.name(), |()| "ok");
-        let took = shared.clock.monotonic().saturating_sub(started);
-        shared.metrics.query_seconds.with_label_values(&[method, outcome]).observe(took.as_secs_f64());
+        let call = self.run_until_deadline(self.wait_and_run(&tracked, concurrency_max, work)).instrument(span);
+        // Dropping the call resets its streams to ingesters and store-gateways, which then stop their parts of the query.
+        let result = tokio::select! {
+            biased;
+            () = tracked.cancelled() => Err(StatusError::from_error_with_code(&QuerierError::Cancelled)),
+            result = call => result,
+        };
+        tracked.end(result.as_ref().map_or_else(|error| error.code.name(), |()| "ok"));
         result
     }
 
@@ -62,6 +73,7 @@ impl QuerierRequest for RunningRequest {
         };
         let query = with_tries.as_ref().unwrap_or(query);
         let answer = shared.fan_out.query(&self.state, query, &corrections, execution_limits).await?;
+        self.count_read(&answer.stats);
         if let PartialResult::Sums(sums) = &answer.result {
             shared.tries.insert_from(&self.state.tenants, sums);
         }
@@ -81,6 +93,28 @@ impl QuerierRequest for RunningRequest {
 }
 
 impl RunningRequest {
+    /// Returns the error of a client's request that one of its tenants blocks.
+    fn find_blocking_rule(&self, description: &QueryDescription) -> Option<QuerierError> {
+        if !self.state.is_of_client() {
+            return None;
+        }
+        let selector = description.selector();
+        self.state.tenants.iter().find_map(|tenant| {
+            let limits = self.querier.shared.limits.for_tenant(tenant);
+            let reason = match limits.blocked_queries.find_reason(&selector, description.longest_range())? {
+                "" => "ask the operator why",
+                reason => reason,
+            };
+            Some(QuerierError::Blocked { tenant: tenant.to_string(), reason: reason.to_owned() })
+        })
+    }
+
+    fn count_read(&self, stats: &QueryStats) {
+        let mut read = self.state.read.lock();
+        read.rows += stats.samples + stats.profiles;
+        read.bytes += stats.block_bytes;
+    }
+
     async fn run_until_deadline(&self, call: impl Future<Output = Result<(), StatusError>>) -> Result<(), StatusError> {
         let shared = &*self.querier.shared;
         let Some(deadline) = self.state.deadline else { return call.await };
@@ -98,7 +132,12 @@ impl RunningRequest {
         }
     }
 
-    async fn wait_and_run(&self, concurrency_max: usize, work: RequestWork<'_>) -> Result<(), StatusError> {
+    async fn wait_and_run(
+        &self,
+        tracked: &TrackedQuery<'_>,
+        concurrency_max: usize,
+        work: RequestWork<'_>,
+    ) -> Result<(), StatusError> {
         let shared = &*self.querier.shared;
         let RequestState { tenants, meter, .. } = &self.state;
         let queue_key = tenants.iter().map(TenantId::as_str).collect::<Vec<_>>().join("|");
@@ -106,6 +145,7 @@ impl RunningRequest {
             StatusError::from_error_with_code(&QuerierError::TooManyQueries { waiting, waiting_max })
         };
         let _permit = shared.admission.enter(&queue_key, concurrency_max).await.map_err(refuse)?;
+        tracked.admit();
         let started = shared.clock.monotonic();
         let result = work.await;
         if let Some(meter) = meter {

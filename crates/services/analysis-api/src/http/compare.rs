@@ -8,6 +8,7 @@ use axum::response::{IntoResponse as _, Response};
 use flamelake_comparison::compare::{Comparison, ProfileComparisonOptions};
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_query_frontend::check::{FunctionSeriesInput, SampleFilterInput};
+use flamelake_query_frontend::describe::Describe as _;
 use flamelake_query_frontend::http::{Params, answer, json, time};
 use flamelake_query_frontend::notices::RequestHead;
 use flamelake_query_frontend::owners::NarrowedRequest;
@@ -56,7 +57,8 @@ pub(super) async fn compare(
     let baseline = list_inputs(&message, &message.baseline, "baseline", now)?;
     let candidate = list_inputs(&message, &message.candidate, "candidate", now)?;
     let work = compare_by_owner(api, &request, [&baseline, &candidate], options);
-    let mut found = Box::pin(api.frontend.run(&request, "compare", work)).await?;
+    let description = candidate.add_to(baseline.describe("compare"));
+    let mut found = Box::pin(api.frontend.run(&request, description, work)).await?;
     // If the garbage collector has become more expensive, compare the allocations too, to find the code that causes its work.
     if found.value.is_garbage_collection_regression() {
         let [before, after] = [baseline, candidate].map(|ranges| {
@@ -71,8 +73,9 @@ pub(super) async fn compare(
             [&before, &after],
             ProfileComparisonOptions { all_functions: false, ..options },
         );
+        let description = after.add_to(before.describe("compare"));
         // Most services have no allocation profiles. The comparison is valid without them, so an error is ignored.
-        if let Ok(allocations) = Box::pin(api.frontend.run(&request, "compare", work)).await {
+        if let Ok(allocations) = Box::pin(api.frontend.run(&request, description, work)).await {
             found.value.add_garbage_collection_note(&allocations.value);
         }
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::extract::{RawQuery, State};
 use axum::response::Response;
 use flamelake_model::{HOUR_MS, StatusError, label_name};
+use flamelake_query_frontend::QueryDescription;
 use flamelake_query_frontend::check::{
     FunctionIndexInput, FunctionSeriesInput, FunctionsInput, NameInput, SampleFilterInput,
 };
@@ -66,7 +67,8 @@ pub(super) async fn list(
         let shares = if with_shares { shares(api, &request, &input, &index, step).await? } else { None };
         Ok((index, shares))
     };
-    let found = Box::pin(api.frontend.run(&request, "functions", found)).await?;
+    let description = QueryDescription::new("functions", &params.query, (from.0, until.0));
+    let found = Box::pin(api.frontend.run(&request, description, found)).await?;
     json(found.map(|(index, shares)| move || Ok(document(&index, shares.as_ref())))).await
 }
 

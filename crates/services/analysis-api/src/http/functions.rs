@@ -8,6 +8,7 @@ use axum::response::Response;
 use flamelake_config::parse_duration;
 use flamelake_model::{HOUR_MS, StatusError, TimestampMs};
 use flamelake_query_frontend::check::{FunctionSeriesInput, FunctionsInput};
+use flamelake_query_frontend::describe::Describe as _;
 use flamelake_query_frontend::http::selector::TypedSelector;
 use flamelake_query_frontend::http::step::step_seconds;
 use flamelake_query_frontend::http::{GROUP_BY_MAX, Params, json, parse_range};
@@ -50,7 +51,8 @@ pub(super) async fn series(
     };
     let by = by(&params.by)?;
     let limit = limit(&params.limit, LIMIT, LIMIT_MAX)?;
-    let top = api.frontend.run(&request, "functions-series", api.top_functions(&request, &input, by, limit)).await?;
+    let top = api.top_functions(&request, &input, by, limit);
+    let top = api.frontend.run(&request, input.describe("functions-series"), top).await?;
     let unit = query.profile_type.sample_unit;
     json(top.map(|top| move || document(top, unit))).await
 }

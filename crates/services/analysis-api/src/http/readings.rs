@@ -7,7 +7,9 @@ use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use axum::response::Response;
 use flamelake_model::{HOUR_MS, StatusError, TimestampMs};
+use flamelake_query_frontend::QueryDescription;
 use flamelake_query_frontend::check::FunctionSeriesInput;
+use flamelake_query_frontend::describe::Describe as _;
 use flamelake_query_frontend::http::selector::split;
 use flamelake_query_frontend::http::{GROUP_BY_MAX, Params, json, parse_range, with_form};
 use flamelake_query_frontend::notices::RequestHead;
@@ -33,7 +35,8 @@ pub(super) async fn readings(
     let request = routes.request(&head)?;
     let api = &routes.api;
     let input = input(&with_form(query, body).await?, api.frontend.now().0)?;
-    let report = Box::pin(api.frontend.run(&request, "readings", api.readings(&request, &input))).await?;
+    let description = input.query.describe("readings");
+    let report = Box::pin(api.frontend.run(&request, description, api.readings(&request, &input))).await?;
     json(report.map(|report| move || Ok(report))).await
 }
 
@@ -49,7 +52,8 @@ pub(super) async fn types(
     let (_, selector) = split("query", params.get("query"))?;
     let (from, until) = params.range(["from", "until"], HOUR_MS, api.frontend.now().0)?;
     let kinds = api.frontend.list_selected_kinds(&request, &selector, from.0, until.0);
-    let kinds = Box::pin(api.frontend.run(&request, "readings-types", kinds)).await?;
+    let description = QueryDescription::new("readings-types", params.get("query"), (from.0, until.0));
+    let kinds = Box::pin(api.frontend.run(&request, description, kinds)).await?;
     json(kinds.map(|kinds| move || Ok(kinds))).await
 }
 

@@ -10,6 +10,7 @@ use flamelake_api::google::v1::Profile;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{ErrorCode, HOUR_MS, StatusError, label_name};
 use flamelake_query_frontend::check::{SampleFilterInput, StacktracesInput};
+use flamelake_query_frontend::describe::Describe as _;
 use flamelake_query_frontend::http::{Params, answer};
 use flamelake_query_frontend::notices::RequestHead;
 use flamelake_query_model::query::kind::GoPgoOptions;
@@ -60,7 +61,7 @@ pub(super) async fn go(
             ..SampleFilterInput::default()
         },
     };
-    let profile = api.frontend.run(&request, "pgo", api.pprof(&request, &input)).await?;
+    let profile = api.frontend.run(&request, input.describe("pgo"), api.pprof(&request, &input)).await?;
     if profile.value.sample.is_empty() {
         let why = format!("no {} profile matches {} in this time range", input.profile_type, input.label_selector);
         return Err(StatusError::new(ErrorCode::NotFound, why).into());

@@ -10,6 +10,7 @@ use flamelake_api::google::v1::{Label, Profile};
 use flamelake_model::HOUR_MS;
 use flamelake_pprof::LABEL_MARKER_FUNCTION_NAME;
 use flamelake_query_frontend::check::{SampleFilterInput, StacktracesInput};
+use flamelake_query_frontend::describe::Describe as _;
 use flamelake_query_frontend::http::selector::TypedSelector;
 use flamelake_query_frontend::http::{GROUP_BY_MAX, answer, with_form};
 use flamelake_query_frontend::notices::RequestHead;
@@ -43,7 +44,7 @@ pub(super) async fn respond(
     request: &Request,
     input: &StacktracesInput,
 ) -> Result<Response, HttpError> {
-    let profile = api.frontend.run(request, "pprof", api.pprof(request, input)).await?;
+    let profile = api.frontend.run(request, input.describe("pprof"), api.pprof(request, input)).await?;
     let bytes = run_blocking(move || profile.map(|profile| with_labels(profile).encode_to_vec())).await?;
     Ok(answer(bytes, |bytes| ([(header::CONTENT_TYPE, "application/octet-stream")], bytes).into_response()))
 }

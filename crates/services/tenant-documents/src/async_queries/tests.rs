@@ -20,6 +20,7 @@ impl StacktraceMerger for GatedQuerier {
     async fn merge_stacktraces(
         &self,
         tenants: &[TenantId],
+        _caller: &str,
         request: v1::SelectMergeStacktracesRequest,
     ) -> Result<PossiblyIncompleteAnswer<v1::SelectMergeStacktracesResponse>, StatusError> {
         assert_eq!(request.r#async, None, "it is to be answered at once");
@@ -102,7 +103,7 @@ impl World {
         let tenant = TenantId::parse(tenant).unwrap();
         let wanted = v1::AsyncQueryRequest { request_id: id.to_owned(), r#type: v1::AsyncQueryType::Force as i32 };
         let request = v1::SelectMergeStacktracesRequest { r#async: Some(wanted), ..request(selector) };
-        self.queries.merge_stacktraces(&[tenant], request).await
+        self.queries.merge_stacktraces(&[tenant], "", request).await
     }
 
     async fn poll(
@@ -155,7 +156,7 @@ async fn a_query_is_answered_later_as_it_would_be_now_and_to_its_tenant_alone() 
     assert_eq!(answer.excluded, ["block X: cut"]);
 
     world.querier.0.add_permits(1);
-    let now = world.queries.merge_stacktraces(&[TenantId::parse("a").unwrap()], request("{}")).await.unwrap();
+    let now = world.queries.merge_stacktraces(&[TenantId::parse("a").unwrap()], "", request("{}")).await.unwrap();
     assert_eq!(answer.value.flamegraph, now.value.flamegraph);
     assert!(answer.value.flamegraph.unwrap().names.contains(&"a".to_owned()));
 

@@ -28,7 +28,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         // The `foundation` layer handles tenants and limits, but not profiles.
         "config" => &["model", "tenant-rules"],
         "runtime" => &[],
-        "telemetry" => &["config", "runtime"],
+        "telemetry" => &["config", "model", "runtime"],
         // The `storage` layer works without a running server.
         "object-storage" => &["config", "model", "runtime"],
         "symbols" => &["call-tree", "pprof"],
@@ -36,7 +36,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "block" => &["call-tree", "frame-names", "model", "object-storage", "runtime", "symbols"],
         "journal" => &["config", "model", "object-storage", "runtime"],
         "catalog" => &["block", "config", "model", "object-storage", "runtime"],
-        "query-engine" => &["block", "call-tree", "model", "pprof", "query-model", "runtime", "stack-filtering", "symbols"],
+        "query-engine" => &["block", "call-tree", "frame-names", "model", "pprof", "query-model", "runtime", "stack-filtering", "symbols"],
         // The `net` layer does not depend on storage.
         "api" => &["call-tree", "debug-files", "model", "pprof", "query-model", "runtime", "tenant-rules", "wire"],
         "outgoing" => &[],
@@ -83,7 +83,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "store-gateway" => &[
             "api", "block", "call-tree", "config", "debuginfo", "model", "object-storage", "query-engine", "query-model", "rpc", "runtime",
         ],
-        "querier" => &["api", "call-tree", "catalog", "config", "model", "pprof", "query-model", "rpc", "runtime"],
+        "querier" => &["api", "call-tree", "catalog", "config", "model", "pprof", "query-model", "rpc", "runtime", "telemetry", "wire"],
         "compactor" => &[
             "api", "block", "catalog", "config", "model", "object-storage", "query-engine", "query-model", "readings", "rpc", "runtime",
             "symbols", "wire",
@@ -101,7 +101,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "backup" => &["admin", "block", "catalog", "compactor", "ingester", "journal", "model", "object-storage", "runtime"],
         "cluster" => &["api", "ingester", "model", "query-model", "ring", "rpc", "runtime", "store-gateway"],
         "flamelake" => &[
-            "admin", "analysis-api", "api", "auth", "backup", "block", "catalog", "cli", "client", "cluster", "compactor", "config",
+            "admin", "analysis-api", "api", "auth", "backup", "block", "catalog", "cli", "client", "cluster", "compactor", "comparison", "config",
             "debuginfo", "distributor", "findings", "formats", "ingester", "journal", "mcp", "model", "object-storage", "overview",
             "prometheus-api", "pyroscope-api", "querier", "query-frontend", "query-model", "readings", "recording-rules", "ring", "rpc",
             "runtime", "store-gateway", "telemetry", "tenant-documents", "vcs", "web", "wire",

@@ -164,6 +164,8 @@ pub struct QueryStats {
     pub samples: u64,
     /// Number of profiles that were read.
     pub profiles: u64,
+    /// Bytes that were read from the files of blocks, in the bucket or in its cache on disk.
+    pub block_bytes: u64,
     /// The blocks and log segments that were left out because they are damaged or missing, each with the reason. Empty if the result is
     /// complete.
     pub excluded: Vec<String>,
@@ -186,6 +188,7 @@ impl QueryStats {
     pub fn merge(&mut self, other: Self) {
         self.samples += other.samples;
         self.profiles += other.profiles;
+        self.block_bytes += other.block_bytes;
         self.excluded.extend(other.excluded);
         self.excluded.sort();
         self.excluded.dedup();
