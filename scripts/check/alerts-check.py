@@ -58,12 +58,22 @@ def faults(rules: list[dict[str, Any]], cases: dict[str, Any]) -> Iterator[str]:
         yield f"{name}: tests/cases.yaml has a case for this alert, but the alert does not exist"
 
 
-def promtool_tests(rule: dict[str, Any], case: dict[str, Any], folder: pathlib.Path) -> str:
-    """Writes the promtool test of one alert, and a rules file with only that alert. Separate files are faster, because promtool evaluates all rules
-    of a file for every simulated minute."""
+def list_needed_records(rule: dict[str, Any], rules: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Returns the recording rules from which a rule's values come, in their order."""
+    needed = metrics_of(rule["expr"])
+    # A recording rule comes after those that it reads.
+    for record in reversed(rules):
+        if record.get("record") in needed:
+            needed |= metrics_of(record["expr"])
+    return [record for record in rules if record.get("record") in needed]
+
+
+def promtool_tests(rule: dict[str, Any], records: list[dict[str, Any]], case: dict[str, Any], folder: pathlib.Path) -> str:
+    """Writes the promtool test of one alert, and a rules file with only that alert and its recording rules. Separate files are faster, because
+    promtool evaluates all rules of a file for every simulated minute."""
     name = rule["alert"]
     rules = folder / f"{name}.rules.yaml"
-    rules.write_text(json.dumps({"groups": [{"name": name, "rules": [rule]}]}))
+    rules.write_text(json.dumps({"groups": [{"name": name, "rules": [*records, rule]}]}))
     expected = {"exp_labels": rule["labels"] | case["labels"], "exp_annotations": rule["annotations"] | case.get("annotations", {})}
     runs = [(series, [expected]) for series in [case["fires"], *case.get("also_fires", [])]]
     runs += [(series, []) for series in case["silent"]]
@@ -101,7 +111,8 @@ def main() -> None:
     found += [f"promtool check metrics: {line}" for line in (lint.stdout + lint.stderr).splitlines()]
     with tempfile.TemporaryDirectory() as scratch:
         found += runbook_query_faults(pathlib.Path(scratch))
-        tests = [promtool_tests(rule, cases[rule["alert"]], pathlib.Path(scratch)) for rule in rules if rule.get("alert") in cases]
+        tests = [promtool_tests(rule, list_needed_records(rule, rules), cases[rule["alert"]], pathlib.Path(scratch))
+                 for rule in rules if rule.get("alert") in cases]
         done = subprocess.run(["promtool", "test", "rules", *tests], capture_output=True, text=True)
         if done.returncode:
             found.append(done.stdout + done.stderr)

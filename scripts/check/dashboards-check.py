@@ -52,7 +52,9 @@ def main() -> None:
         port = exercised.free_port()
         prometheus = f"http://127.0.0.1:{port}"
         config = pathlib.Path(scratch, "prometheus.yml")
-        config.write_text(json.dumps({"global": {"scrape_interval": "1s"}, "scrape_configs": [
+        objectives = pathlib.Path(scratch, "objectives.yaml")
+        objectives.write_text((exercised.ROOT / "deploy/alerts/objectives.yaml").read_text().replace("interval: 1m", "interval: 1s"))
+        config.write_text(json.dumps({"global": {"scrape_interval": "1s"}, "rule_files": [str(objectives)], "scrape_configs": [
             {"job_name": "flamelake", "static_configs": [{"targets": [each.removeprefix("http://") for each in (url, secured)]}]}]}))
         process = subprocess.Popen(["prometheus", f"--config.file={config}", f"--storage.tsdb.path={scratch}/data",
                                     f"--web.listen-address=127.0.0.1:{port}", "--log.level=error", "--enable-feature=exemplar-storage"])

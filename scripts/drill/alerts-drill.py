@@ -50,7 +50,7 @@ def faster(text: str) -> str:
     def rule(part: str) -> str:
         name = (re.findall(r"- alert: (\w+)", part) or [""])[0]
         factor = FACTORS.get(name, FACTOR_OF_HOURS if re.search(r"^ *for: \d+h", part, re.M) else FACTOR)
-        part = re.sub(r"(\[|for: |offset )(\d+)([smh])\b", lambda found: f"{found[1]}{max(int(found[2]) * SECONDS[found[3]] // factor, 4)}s", part)
+        part = re.sub(r"(\[|for: |offset |interval: )(\d+)([smh])\b", lambda found: f"{found[1]}{max(int(found[2]) * SECONDS[found[3]] // factor, 4)}s", part)
         return re.sub(r"(_seconds\)? > )(\d{3,})", lambda found: f"{found[1]}{int(found[2]) // factor}", part)
     return "".join(rule(part) for part in re.split(r"(?=^ *- alert: )", text, flags=re.M))
 
@@ -121,6 +121,14 @@ class Runbook:
         return count, told, faults
 
 
+def runbook_environment(cluster: Cluster, admin: str) -> dict[str, str]:
+    """Returns the variables that the runbooks' commands use. `admin` names the process in question."""
+    store = " ".join(cluster.store())
+    return os.environ | {"PATH": f"{cluster.folder / 'bin'}:{TOOLS}:{os.environ['PATH']}", "ADMIN": cluster.url(admin),
+                         **dict.fromkeys(("URL", "PUSH", "RING"), cluster.url("front-0")),
+                         "TENANT": "anonymous", "CANARY": "canary", "PROFILE": str(exercised.PROFILE), "STORE": store, "STORE_OFFLINE": store}
+
+
 # A function that removes a fault, as an operator would by following the runbook.
 Undo = Callable[[], Any]
 
@@ -179,6 +187,15 @@ def push(cluster: Cluster, service: str, front: str = "front-0") -> bool:
                            str(exercised.PROFILE)], capture_output=True, text=True).returncode == 0
 
 
+def start_canary(cluster: Cluster, url: str, *flags: str) -> Undo:
+    """Starts a canary that Prometheus scrapes. Returns the function that removes it."""
+    address = f"127.0.0.1:{cluster.port('canary')}"
+    cluster.start("canary", cluster.binary, "canary", f"--url={url}", f"--listen={address}", *flags)
+    targets = cluster.folder / "canary.targets.json"
+    targets.write_text(json.dumps([{"targets": [address], "labels": {"job": "flamelake-canary"}}]))
+    return lambda: (targets.unlink(), cluster.stop("canary"))
+
+
 class Crowd:
     """Repeats one action in many threads until `stop` is called."""
 
@@ -211,16 +228,13 @@ def querier_dies(cluster: Cluster, _: drills.Users) -> Undo:
 
 @Cause({"FlamelakeCanaryFailing": "could not push"}, may_fail=["FlamelakeCanaryFailing"])
 def canary_cannot_push(cluster: Cluster, _: drills.Users) -> Undo:
-    address = f"127.0.0.1:{cluster.port('canary')}"
-    cluster.start("canary", cluster.binary, "canary", f"--url={cluster.url('front-0')}", f"--listen={address}", "--every=2s", "--wait=5s")
-    targets = cluster.folder / "canary.targets.json"
-    targets.write_text(json.dumps([{"targets": [address], "labels": {"job": "flamelake-canary"}}]))
+    remove_canary = start_canary(cluster, cluster.url("front-0"), "--every=2s", "--wait=5s")
     cluster.stop("front-0", signal.SIGKILL)
 
     def undo() -> Undo:
         cluster.role("front-0")
         cluster.ready("front-0")
-        return lambda: (targets.unlink(), cluster.stop("canary"))
+        return remove_canary
     return undo
 
 
@@ -294,6 +308,65 @@ def blocks_are_slow_to_read(cluster: Cluster, users: drills.Users) -> Undo:
     # Queries start at a steady pace. If they ended in bunches, the alert's short window would at times have no slow one.
     patient = Crowd(1, lambda: threading.Thread(target=probe.total, kwargs={"timeout": 300}, daemon=True).start(), pause=6)
     return lambda: (patient.stop(), all_again(cluster, GATEWAYS), all_again(cluster, FRONTS))
+
+
+@Cause({"FlamelakeBudgetBurnsFast": r'objective="queries",source="servers"'}, patience=600)
+def query_runs_away(cluster: Cluster, _: drills.Users) -> Undo:
+    """A dashboard keeps repeating a query that takes half a minute. The commands of the runbook find, block and cancel it."""
+    all_again(cluster, GATEWAYS, "--testing.storage-faults=get /blocks/ delay:16s", "--store-gateway.cache-bytes-max=1")
+    # The dashboard uses another querier than the operator's commands.
+    url = cluster.url("front-1") + "/pyroscope/render?" + urllib.parse.urlencode({"query": drills.TYPE + '{pod=~".*"}', "from": "now-7d"})
+    answers: list[tuple[int, str]] = []
+
+    def refresh() -> None:
+        with contextlib.suppress(OSError):
+            answers.append(exercised.ask(url, timeout_seconds=150))
+    dashboard = Crowd(1, lambda: threading.Thread(target=refresh, daemon=True).start(), pause=2)
+    runbook = Runbook("A runaway query", runbook_environment(cluster, "front-0"))
+
+    def follow(step: str) -> str:
+        _, output, faults = runbook.run({step})
+        assert not faults, faults
+        return output
+
+    def undo() -> None:
+        try:
+            runaway = re.compile(r'^\w+ +(queued|running) .*\{pod=~"\.\*"\}', re.M)
+            assert runaway.search(follow("How to tell")), "the list lacks the runaway query"
+            assert "cancelled the query" in follow("What to do")
+            status, text = exercised.ask(url)
+            assert status == 400 and "select one service" in text, (status, text)
+            assert any(status == 499 and "an operator has cancelled" in text for status, text in answers), answers[-3:]
+            assert not runaway.search(follow("How to tell")), "the runaway query still runs"
+        finally:
+            dashboard.stop()
+            all_again(cluster, GATEWAYS)
+        follow("It is over when")
+        assert exercised.ask(url)[0] == 200, "the query is still blocked"
+    return undo
+
+
+@Cause(dict.fromkeys(("FlamelakeBudgetBurnsFast", "FlamelakeBudgetBurnsSlowly"), r'objective="pushes",source="canary"'))
+def gateway_finds_no_server(cluster: Cluster, _: drills.Users) -> Undo:
+    """A proxy answers 502 by itself, so no server counts a failure."""
+    folder = cluster.folder / "gateway"
+    folder.mkdir()
+    temporary = "".join(f"{kind}_temp_path {folder}/{kind}; " for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+    (folder / "nginx.conf").write_text(
+        # The default user may not exist. Without a master process, nginx keeps the user that has started it.
+        f"user root; daemon off; master_process off; pid {folder}/pid; events {{}} http {{ access_log off; {temporary}"
+        f"server {{ listen 127.0.0.1:{cluster.port('gateway')}; location / {{ proxy_pass {cluster.url('front-1')}; }} }} }}")
+    cluster.start("gateway", TOOLS.parent / "conda/nginx/bin/nginx", "-e", "stderr", "-c", folder / "nginx.conf")
+    cluster.ready("gateway")
+    remove_canary = start_canary(cluster, cluster.url("gateway"), "--every=1s", "--wait=0s")
+    cluster.stop("front-1", signal.SIGKILL)
+    assert exercised.ask(cluster.url("gateway") + "/ready")[0] == 502
+
+    def undo() -> Undo:
+        cluster.role("front-1")
+        cluster.ready("front-1")
+        return lambda: (remove_canary(), cluster.stop("gateway"))
+    return undo
 
 
 @Cause({"FlamelakeBucketDown": "request_seconds_count", "FlamelakeBucketErrors": "retries_total", "FlamelakePushErrors": "5",
@@ -592,7 +665,7 @@ def block_is_half_restored(cluster: Cluster, _: drills.Users) -> Undo:
     return lambda: (shutil.rmtree(folder), all_again(cluster, COMPACTORS))
 
 
-@Cause({"FlamelakeSuddenExpiry": "sudden_expiry_tenants"}, where="compactor-0")
+@Cause({"FlamelakeSuddenExpiry": 'sudden_expiry_tenants{tenant="anonymous"} 1'}, where="compactor-0")
 def retention_is_mistyped(cluster: Cluster, _: drills.Users) -> Undo:
     all_again(cluster, COMPACTORS, "--retention-period=1s", "--compactor.cleanup-interval=2s")
     return lambda: all_again(cluster, COMPACTORS)
@@ -740,12 +813,6 @@ class Drill:
         os.symlink(exercised.binary(), self.bin / "flamelake")
         self.cluster, self.watch = cluster, Watch(cluster)
 
-    def environment(self, admin: str) -> dict[str, str]:
-        cluster, store = self.cluster, " ".join(self.cluster.store())
-        return os.environ | {"PATH": f"{self.bin}:{TOOLS}:{os.environ['PATH']}", "ADMIN": cluster.url(admin),
-                             **dict.fromkeys(("URL", "PUSH", "RING"), cluster.url("front-0")),
-                             "TENANT": "anonymous", "PROFILE": str(exercised.PROFILE), "STORE": store, "STORE_OFFLINE": store}
-
     def runbooks(self, cause: Cause, users: drills.Users, sections: Collection[str], sick: bool) -> tuple[int, list[str]]:
         count = 0
         faults: list[str] = []
@@ -755,7 +822,7 @@ class Drill:
             told = "".join(self.watch.show(query) for step, query in runbooks.commands(alert, runbooks.queries) if step in sections)
             for name in where:
                 # If the fault does not affect one specific process, it is enough that the output for any one of them shows it.
-                ran, said, failed = Runbook(alert, self.environment(name)).run(sections, may_fail=sick and (alert in cause.may_fail or len(where) > 1))
+                ran, said, failed = Runbook(alert, runbook_environment(self.cluster, name)).run(sections, may_fail=sick and (alert in cause.may_fail or len(where) > 1))
                 count, told, faults = count + ran, told + said, faults + failed
             if sick and not re.search(shows, told):
                 faults.append(f"{alert}: the output of the runbook's commands does not match {shows!r}: {told[-600:]}")
@@ -820,7 +887,7 @@ class Drill:
 
 
 def main() -> None:
-    for step in ("etcd_server", "etcd_client", "s3", "prometheus"):
+    for step in ("etcd_server", "etcd_client", "s3", "prometheus", "gateway"):
         subprocess.run([exercised.ROOT / "scripts/lib/install-tools.sh", step], check=True)
     wanted = [each for each in Cause.all if not sys.argv[1:] or each.name in sys.argv[1:]]
     rules = {name for path in (exercised.ROOT / "deploy/alerts").glob("*.yaml") for name in re.findall(r"- alert: (\w+)", path.read_text())}

@@ -15,6 +15,7 @@ QUERIES = 'route=~"/querier.v1.*|/pyroscope/(render|render-diff|label-values|lab
 JOB = 'job=~".*flamelake"'
 FIVES = 'status_code=~"5.."'
 OURS = 'outcome=~"internal|unavailable|unknown|deadline_exceeded|data_loss"'
+CLIENTS = 'origin!="server"'
 WRITES = 'operation=~"put.*|list.*"'
 READS = 'operation=~"get.*|head.*"'
 WRITTEN = 'direction="written"'
@@ -65,6 +66,29 @@ def memory_and_cpu() -> list[dict[str, Any]]:
     ]
 
 
+def of_objective(rule: str, objective: str) -> str:
+    """Selects the series of a recording rule of deploy/alerts/objectives.yaml."""
+    return f"namespace_objective_source:flamelake_{rule}" + sel(f'objective="{objective}"')
+
+
+def budget_stats(objective: str) -> list[Panel]:
+    target = f'max(flamelake_objective:target:ratio{{objective="{objective}"}})'
+    spent = f"max({of_objective('budget_burn:rate30d', objective)})"
+    return [
+        stat(f"Target for {objective}", "percentunit", target),
+        stat(f"Good {objective}", "percentunit", f"1 - {spent} * (1 - {target})", text="By the servers or by the canary, whichever has seen the lower share."),
+        stat(f"Budget of {objective} spent", "percentunit", spent, red=1),
+    ]
+
+
+def budget_panels(objective: str) -> list[Panel]:
+    def burn_rate(window: str, alerts_from: float) -> Panel:
+        rates = of_objective(f"budget_burn:rate{window}", objective)
+        return panel(f"Burn rate over {window}", "short", (rates, "{{source}}"), (f"vector({alerts_from})", "alert"), text="A rate of 1 spends exactly the budget.")
+    bad = panel(f"Bad {objective}", "reqps", (of_objective("bad_requests:rate2m", objective), "{{source}}"))
+    return [bad, burn_rate("1h", 14.4), burn_rate("24h", 3)]
+
+
 BOARDS = {
     "overview": ("Overview", {
         "Now": [
@@ -77,7 +101,7 @@ BOARDS = {
             stat("Pushes with server errors", "percentunit",
                  f"({or_zero(rate('flamelake_request_duration_seconds_count', PUSHES, FIVES))}) / {rate('flamelake_request_duration_seconds_count', PUSHES)}", red=0.01),
             stat("Queries with server errors", "percentunit",
-                 f"({or_zero(rate('flamelake_querier_query_seconds_count', OURS))}) / {rate('flamelake_querier_query_seconds_count')}", red=0.01),
+                 f"({or_zero(rate('flamelake_querier_query_seconds_count', CLIENTS, OURS))}) / {rate('flamelake_querier_query_seconds_count', CLIENTS)}", red=0.01),
             stat("Oldest row not in a block", "s", f"max(flamelake_ingester_oldest_unflushed_seconds{N}}})", red=3600),
             stat("Recent rows: fullest ingester", "percentunit", f"max(flamelake_ingester_head_bytes{N}}} / flamelake_ingester_head_bytes_max{N}}})", red=0.8),
             stat("Damage", "none", f"sum(flamelake_journal_damaged_records_total{N}}}) + sum(flamelake_ingester_log_damage_total{N}}}) + sum(flamelake_catalog_damaged_objects_total{N}}}) + sum(flamelake_store_gateway_blocks_set_aside_total{N}}})",
@@ -86,9 +110,9 @@ BOARDS = {
         ],
         "Traffic": [
             panel("Pushes by status", "reqps", (rate("flamelake_request_duration_seconds_count", PUSHES, by="status_code"), "{{status_code}}"), stack=True),
-            panel("Queries by outcome", "reqps", (rate("flamelake_querier_query_seconds_count", by="outcome"), "{{outcome}}"), stack=True),
+            panel("Queries by outcome", "reqps", (rate("flamelake_querier_query_seconds_count", CLIENTS, by="outcome"), "{{outcome}}"), stack=True),
             latency("Duration of pushes", "flamelake_request_duration_seconds", PUSHES),
-            latency("Duration of queries", "flamelake_querier_query_seconds"),
+            latency("Duration of queries", "flamelake_querier_query_seconds", CLIENTS),
         ],
         "Processes": memory_and_cpu() + [
             panel("Versions", "none", (f"count by (version, revision) (flamelake_build_info{N}}})", "{{version}} {{revision}}")),
@@ -201,7 +225,7 @@ BOARDS = {
             panel("New bytes per day", "bytes", (f"{rate('flamelake_object_storage_bytes_total', WRITTEN)} * 86400", "log and blocks")),
         ],
     }),
-    "tenants": ("Tenants: what each one sends", {
+    "tenants": ("Tenants: what each one sends and queries", {
         "Tenants": [
             panel("Profiles by tenant", "short", (f"topk(20, {rate('flamelake_distributor_received_profiles_total', by='tenant')})", "{{tenant}}")),
             panel("Bytes by tenant", "Bps", (f"topk(20, {rate('flamelake_distributor_received_bytes_total', by='tenant')})", "{{tenant}}")),
@@ -210,6 +234,17 @@ BOARDS = {
             panel("Refused bytes", "Bps", (f"topk(20, {rate('flamelake_discarded_bytes_total', by='tenant, reason')})", "{{tenant}} {{reason}}")),
             panel("Share of all bytes", "percentunit", (f"topk(20, {rate('flamelake_distributor_received_bytes_total', by='tenant')} / scalar({rate('flamelake_distributor_received_bytes_total')}))", "{{tenant}}")),
         ],
+        "Queries": [
+            panel("Queries by tenant and outcome", "reqps", (f"topk(20, {rate('flamelake_querier_tenant_queries_total', by='tenant, outcome')})", "{{tenant}} {{outcome}}")),
+            panel("Queries in progress by tenant", "short", (f"topk(20, {rate('flamelake_querier_tenant_query_seconds_sum', by='tenant')})", "{{tenant}}"),
+                  text="The average number of queries that were queued or running. A query counts when it ends."),
+            panel("p99 by tenant", "s", (f"topk(20, {quantile(0.99, 'flamelake_querier_tenant_query_seconds', by='tenant')})", "{{tenant}}")),
+        ],
+    }),
+    "objectives": ("Objectives: error budgets of pushes and queries", {
+        "Last 30 days": [*budget_stats("pushes"), *budget_stats("queries")],
+        "Pushes": budget_panels("pushes"),
+        "Queries": budget_panels("queries"),
     }),
 }
 

@@ -24,7 +24,7 @@ This page is generated from a running server. `make docs` updates it.
 Every process serves its metrics at `/metrics` for Prometheus, on the public port and on the admin port. A process has the metrics of its roles. Counters with labels appear when they first count.
 Names are stable: a metric that will be removed is announced in the release notes one minor version earlier.
 
-- `tenant` is only on metrics of distributors, limits, findings and backups. `route` is the pattern of a route, not the requested path.
+- `tenant` is only on metrics of pushes, queries, limits, findings and backups, and of problems with a tenant's blocks or catalog. `route` is the pattern of a route, not the requested path.
 - `outcome` and `status_code` have a fixed set of values.
 - A histogram `x` has the series `x_bucket`, `x_sum` and `x_count`.
 

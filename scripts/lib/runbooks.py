@@ -20,8 +20,8 @@ def queries(text: str) -> list[str]:
 
 
 def metric_names(query: str) -> list[str]:
-    """Returns the metrics that a query names, in their order. A regular expression for `__name__` does not count."""
-    return re.findall(r"\b(?:flamelake|process)_\w+", re.sub(r'"[^"]*"', "", query))
+    """Returns the metrics that a query names, in their order. Recording rules and a regular expression for `__name__` do not count."""
+    return re.findall(r"(?<!:)\b(?:flamelake|process)_\w+", re.sub(r'"[^"]*"', "", query))
 
 
 class Section(NamedTuple):

@@ -67,10 +67,89 @@ FlamelakeQuerySlow:
     'flamelake_querier_query_seconds_bucket{namespace="p", method="Series", outcome="ok", le="30"}': '0+9x60'
     'flamelake_querier_query_seconds_bucket{namespace="p", method="Series", outcome="ok", le="60"}': '0+10x60'
     'flamelake_querier_query_seconds_bucket{namespace="p", method="Series", outcome="ok", le="+Inf"}': '0+10x60'
+  also_fires:
+    - # the server's own quick queries must not hide the slow ones of clients
+      'flamelake_querier_query_seconds_bucket{namespace="p", origin="client", outcome="abandoned", le="30"}': '0x60'
+      'flamelake_querier_query_seconds_bucket{namespace="p", origin="client", outcome="abandoned", le="60"}': '0+2x60'
+      'flamelake_querier_query_seconds_bucket{namespace="p", origin="client", outcome="abandoned", le="+Inf"}': '0+2x60'
+      'flamelake_querier_query_seconds_bucket{namespace="p", origin="server", outcome="ok", le="30"}': '0+900x60'
+      'flamelake_querier_query_seconds_bucket{namespace="p", origin="server", outcome="ok", le="60"}': '0+900x60'
+      'flamelake_querier_query_seconds_bucket{namespace="p", origin="server", outcome="ok", le="+Inf"}': '0+900x60'
   labels: {namespace: p}
   silent:
     - 'flamelake_querier_query_seconds_bucket{namespace="p", method="Series", outcome="ok", le="30"}': '0+10x60'
       'flamelake_querier_query_seconds_bucket{namespace="p", method="Series", outcome="ok", le="+Inf"}': '0+10x60'
+FlamelakeBudgetBurnsFast:
+  at: 30m
+  healthy:
+    'flamelake_request_duration_seconds_count{namespace="p", route="/ingest", status_code="200"}': '0+100x90'
+    'flamelake_canary_requests_total{namespace="p", request="push", outcome="served"}': '0+1x90'
+    'flamelake_canary_requests_total{namespace="p", request="push", outcome="failed"}': '0x90'
+  # an outage of the servers after 20 good minutes
+  fires:
+    'flamelake_request_duration_seconds_count{namespace="p", route="/ingest", status_code="200"}': '0+100x20 2000x70'
+    'flamelake_request_duration_seconds_count{namespace="p", route="/ingest", status_code="503"}': '0x20 100+100x69'
+  also_fires:
+    - # the gateway answers 502, so the servers count nothing
+      'flamelake_request_duration_seconds_count{namespace="p", route="/ingest", status_code="200"}': '0+100x20 2000x70'
+      'flamelake_canary_requests_total{namespace="p", request="push", outcome="served"}': '0+1x20 20x70'
+      'flamelake_canary_requests_total{namespace="p", request="push", outcome="failed"}': '0x20 1+1x69'
+    - # the servers hang, and agents stop waiting
+      'flamelake_request_duration_seconds_count{namespace="p", route="/ingest", status_code="499"}': '0+100x90'
+  labels: {namespace: p, objective: pushes}
+  annotations: {summary: 'So many pushes are bad that the error budget of 30 days lasts about two days or less.'}
+  fires_with_other_labels:
+    - # clients abandon slow queries, while the server's own queries are quick
+      labels: {namespace: p, objective: queries}
+      annotations: {summary: 'So many queries are bad that the error budget of 30 days lasts about two days or less.'}
+      series:
+        'flamelake_querier_query_seconds_count{namespace="p", origin="client", outcome="abandoned"}': '0+2x90'
+        'flamelake_querier_query_seconds_bucket{namespace="p", origin="client", outcome="abandoned", le="10"}': '0x90'
+        'flamelake_querier_query_seconds_count{namespace="p", origin="client", outcome="ok"}': '0+4x90'
+        'flamelake_querier_query_seconds_bucket{namespace="p", origin="client", outcome="ok", le="10"}': '0+4x90'
+        'flamelake_querier_query_seconds_count{namespace="p", origin="server", outcome="ok"}': '0+500x90'
+        'flamelake_querier_query_seconds_bucket{namespace="p", origin="server", outcome="ok", le="10"}': '0+500x90'
+    - # queries fail quickly
+      labels: {namespace: p, objective: queries}
+      annotations: {summary: 'So many queries are bad that the error budget of 30 days lasts about two days or less.'}
+      series:
+        'flamelake_querier_query_seconds_count{namespace="p", origin="client", outcome="unavailable"}': '0+5x90'
+        'flamelake_querier_query_seconds_bucket{namespace="p", origin="client", outcome="unavailable", le="10"}': '0+5x90'
+    - # the gateway fails only for queries
+      labels: {namespace: p, objective: queries}
+      annotations: {summary: 'So many queries are bad that the error budget of 30 days lasts about two days or less.'}
+      series:
+        'flamelake_canary_requests_total{namespace="p", request="query", outcome="failed"}': '0+1x90'
+  silent:
+    - # the clients' own faults
+      'flamelake_request_duration_seconds_count{namespace="p", route="/ingest", status_code="200"}': '0+100x90'
+      'flamelake_request_duration_seconds_count{namespace="p", route="/ingest", status_code="429"}': '0+100x90'
+      'flamelake_querier_query_seconds_count{namespace="p", origin="client", outcome="abandoned"}': '0+9x90'
+      'flamelake_querier_query_seconds_bucket{namespace="p", origin="client", outcome="abandoned", le="10"}': '0+9x90'
+      'flamelake_querier_query_seconds_count{namespace="p", origin="client", outcome="blocked"}': '0+9x90'
+      'flamelake_querier_query_seconds_bucket{namespace="p", origin="client", outcome="blocked", le="10"}': '0+9x90'
+    - # one push in a hundred fails, which is too slow a burn
+      'flamelake_request_duration_seconds_count{namespace="p", route="/ingest", status_code="200"}': '0+99x90'
+      'flamelake_request_duration_seconds_count{namespace="p", route="/ingest", status_code="503"}': '0+1x90'
+    - # one failure of the canary
+      'flamelake_canary_requests_total{namespace="p", request="push", outcome="served"}': '0+1x28 28+1x60'
+      'flamelake_canary_requests_total{namespace="p", request="push", outcome="failed"}': '0x28 1x60'
+    - # an outage that has ended
+      'flamelake_request_duration_seconds_count{namespace="p", route="/ingest", status_code="200"}': '0x20 100+100x69'
+      'flamelake_request_duration_seconds_count{namespace="p", route="/ingest", status_code="503"}': '0+100x20 2000x70'
+FlamelakeBudgetBurnsSlowly:
+  at: 2h
+  fires:
+    'flamelake_request_duration_seconds_count{namespace="p", route="/ingest", status_code="200"}': '0+995x200'
+    'flamelake_request_duration_seconds_count{namespace="p", route="/ingest", status_code="503"}': '0+5x200'
+  labels: {namespace: p, objective: pushes}
+  annotations: {summary: 'So many pushes are bad that the error budget of 30 days lasts ten days or less.'}
+  silent:
+    - # no failures
+      'flamelake_request_duration_seconds_count{namespace="p", route="/ingest", status_code="200"}': '0+1000x200'
+    - # two pushes in a thousand fail
+      'flamelake_request_duration_seconds_count{namespace="p", route="/ingest", status_code="200"}': '0+998x200'
+      'flamelake_request_duration_seconds_count{namespace="p", route="/ingest", status_code="503"}': '0+2x200'
 FlamelakeQueriesRefused:
   healthy: {'flamelake_querier_query_seconds_count{namespace="p", method="Series", outcome="ok"}': '0+9x60'}
   at: 30m
@@ -90,6 +169,7 @@ FlamelakeDiscarding:
     'flamelake_discarded_profiles_total{namespace="p", tenant="a", reason="rate_limited"}': '0+50x90'
     'flamelake_distributor_received_profiles_total{namespace="p", tenant="a"}': '0+100x90'
   labels: {namespace: p, tenant: a, reason: rate_limited}
+  annotations: {summary: 'More than a tenth of the profiles of tenant a is refused by a rule or a limit.'}
   silent:
     - 'flamelake_discarded_profiles_total{namespace="p", tenant="a", reason="rate_limited"}': '0+5x90'
       'flamelake_distributor_received_profiles_total{namespace="p", tenant="a"}': '0+100x90'
@@ -375,8 +455,9 @@ FlamelakeBlocksMissing:
 FlamelakeCatalogDamaged:
   ends_by_restart: true
   at: 5m
-  fires: {'flamelake_catalog_damaged_objects_total{namespace="p", instance="a"}': '1x30'}
-  labels: {namespace: p}
+  fires: {'flamelake_catalog_damaged_objects_total{namespace="p", instance="a", tenant="acme"}': '1x30'}
+  labels: {namespace: p, tenant: acme}
+  annotations: {summary: 'Part of the catalog of tenant acme is damaged or missing.'}
   silent: [{'flamelake_catalog_damaged_objects_total{namespace="p", instance="a"}': '0x30'}]
 FlamelakeDirectoryUnreadable:
   at: 5m
@@ -460,21 +541,24 @@ FlamelakeCompactionBehind:
     - {'flamelake_compactor_blocks{namespace="p", instance="a", level="0"}': '10+1x700'}
 FlamelakeBlocksAside:
   at: 2h
-  fires: {'flamelake_compactor_blocks_aside{namespace="p", instance="a"}': '2x200'}
-  labels: {namespace: p}
+  fires: {'flamelake_compactor_blocks_aside{namespace="p", instance="a", tenant="acme"}': '2x200'}
+  labels: {namespace: p, tenant: acme}
+  annotations: {summary: 'Some blocks of tenant acme cannot be merged and stay as they are.'}
   silent: [{'flamelake_compactor_blocks_aside{namespace="p", instance="a"}': '0x200'}]
 FlamelakeBlocksKept:
   at: 2h
-  fires: {'flamelake_compactor_blocks_kept{namespace="p", instance="a"}': '1x200'}
-  labels: {namespace: p}
+  fires: {'flamelake_compactor_blocks_kept{namespace="p", instance="a", tenant="acme"}': '1x200'}
+  labels: {namespace: p, tenant: acme}
+  annotations: {summary: 'Some blocks of tenant acme can neither be used nor safely destroyed.'}
   silent:
     - {'flamelake_compactor_blocks_kept{namespace="p", instance="a"}': '0x200'}
     - # a restore that copies a block for half an hour
       'flamelake_compactor_blocks_kept{namespace="p", instance="a"}': '0x90 1x110'
 FlamelakeSuddenExpiry:
   at: 15m
-  fires: {'flamelake_compactor_sudden_expiry_tenants{namespace="p", instance="a"}': '0x10 1x20'}
-  labels: {namespace: p}
+  fires: {'flamelake_compactor_sudden_expiry_tenants{namespace="p", instance="a", tenant="acme"}': '0x10 1x20'}
+  labels: {namespace: p, tenant: acme}
+  annotations: {summary: 'Much of the history of tenant acme has passed its retention at once, and will be destroyed.'}
   silent: [{'flamelake_compactor_sudden_expiry_tenants{namespace="p", instance="a"}': '0x30'}]
 FlamelakeHistoryShortened:
   event: 6h

@@ -1,7 +1,7 @@
 //! Removes the names of tenants from the metrics if the caller may not see those tenants. How much data a tenant sends is confidential. The
 //! totals over all tenants stay correct.
 
-use prometheus::proto::{Bucket, Counter, Histogram, LabelPair, Metric, MetricFamily, MetricType};
+use prometheus::proto::{Bucket, Counter, Gauge, Histogram, LabelPair, Metric, MetricFamily, MetricType};
 
 /// The label that holds the tenant.
 const TENANT: &str = "tenant";
@@ -10,11 +10,21 @@ const TENANT: &str = "tenant";
 const USAGE_GROUP: &str = "usage_group";
 /// The label value for all tenants that are not listed by name.
 pub const OTHER_TENANTS_LABEL_VALUE: &str = "other";
+/// The gauges that count problems. Their alerts must fire even if the tenant is hidden. Other gauges, such as limits, have no useful sum.
+const SUMMED_GAUGES: [&str; 3] = [
+    "flamelake_compactor_blocks_aside",
+    "flamelake_compactor_blocks_kept",
+    "flamelake_compactor_sudden_expiry_tenants",
+];
 
-/// Sums the counters and histograms of hidden tenants under the tenant [`OTHER_TENANTS_LABEL_VALUE`], and drops their gauges.
+/// Sums the counters, histograms and [`SUMMED_GAUGES`] of hidden tenants under the tenant [`OTHER_TENANTS_LABEL_VALUE`], and drops their
+/// other gauges.
 pub(crate) fn hide(families: &mut Vec<MetricFamily>, is_shown: &dyn Fn(&str) -> bool) {
     for family in families.iter_mut() {
         let kind = family.get_field_type();
+        if kind == MetricType::GAUGE && !SUMMED_GAUGES.contains(&family.name()) {
+            family.mut_metric().retain(|metric| tenant_of(metric).is_none_or(is_shown));
+        }
         let (hidden, mut kept): (Vec<Metric>, Vec<Metric>) =
             family.take_metric().into_iter().partition(|metric| tenant_of(metric).is_some_and(|name| !is_shown(name)));
         for mut metric in hidden {
@@ -30,7 +40,12 @@ pub(crate) fn hide(families: &mut Vec<MetricFamily>, is_shown: &dyn Fn(&str) -> 
                     let merged = add_histograms(sum.get_histogram(), metric.get_histogram());
                     sum.set_histogram(merged);
                 }
-                (MetricType::COUNTER | MetricType::HISTOGRAM, None) => {
+                (MetricType::GAUGE, Some(sum)) => {
+                    let mut gauge = Gauge::default();
+                    gauge.set_value(sum.get_gauge().get_value() + metric.get_gauge().get_value());
+                    sum.set_gauge(gauge);
+                }
+                (MetricType::COUNTER | MetricType::GAUGE | MetricType::HISTOGRAM, None) => {
                     metric.set_label(labels);
                     kept.push(metric);
                 }
@@ -42,8 +57,9 @@ pub(crate) fn hide(families: &mut Vec<MetricFamily>, is_shown: &dyn Fn(&str) -> 
     families.retain(|family| !family.get_metric().is_empty());
 }
 
+/// For Prometheus, an empty label is the same as a missing one.
 fn tenant_of(metric: &Metric) -> Option<&str> {
-    metric.get_label().iter().find(|label| label.name() == TENANT).map(LabelPair::value)
+    metric.get_label().iter().find(|label| label.name() == TENANT).map(LabelPair::value).filter(|name| !name.is_empty())
 }
 
 fn anonymise(mut label: LabelPair) -> LabelPair {
@@ -88,6 +104,18 @@ mod tests {
             lines,
             [r#"bytes_total{tenant="a",usage_group="shop"} 1"#, r#"bytes_total{tenant="other",usage_group="other"} 2"#]
         );
+    }
+
+    #[test]
+    fn the_problems_of_hidden_tenants_still_count() {
+        let registry = Registry::new();
+        let problems = IntGaugeVec::new(Opts::new(super::SUMMED_GAUGES[0], "x"), &["tenant"]).unwrap();
+        for (tenant, count) in [("a", 1), ("b", 2)] {
+            problems.with_label_values(&[tenant]).set(count);
+        }
+        registry.register(Box::new(problems)).unwrap();
+        let shown = encode_metrics_hiding_tenants(&registry, &|_| false).unwrap();
+        assert!(shown.ends_with("gauge\nflamelake_compactor_blocks_aside{tenant=\"other\"} 3\n"), "{shown}");
     }
 
     #[test]

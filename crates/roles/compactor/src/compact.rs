@@ -4,7 +4,7 @@
 //! that deletes unused files) removes them. The commit replaces the sources with the result atomically, or changes nothing if a conflicting
 //! commit came first.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -443,8 +443,9 @@ impl Compactor {
         for (level, count) in self.schedule.levels().into_iter().enumerate() {
             self.metrics.blocks.with_label_values(&[&level.to_string()]).set(count);
         }
-        let excluded: usize = self.excluded.lock().values().map(BTreeMap::len).sum();
-        self.metrics.blocks_excluded.set(i64::try_from(excluded).unwrap_or(i64::MAX));
+        let excluded = self.excluded.lock();
+        let counts = excluded.iter().map(|(tenant, blocks)| (tenant.clone(), blocks.len()));
+        crate::metrics::set_by_tenant(&self.metrics.blocks_excluded, counts);
     }
 }
 

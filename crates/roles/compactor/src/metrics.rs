@@ -1,7 +1,11 @@
 //! The metrics of the compactor.
 
+use std::collections::HashMap;
+
+use flamelake_model::TenantId;
 use flamelake_runtime::metrics::exponential_buckets;
-use prometheus::IntCounter;
+use prometheus::core::Collector as _;
+use prometheus::{IntCounter, IntGaugeVec};
 
 use crate::merge::MergeCounts;
 
@@ -17,10 +21,11 @@ flamelake_runtime::metrics! {
             "The part of the evicted blocks that made room because the disk was full before `compactor.retention-size` was reached.";
         expired_bytes: IntGauge = "flamelake_compactor_expired_bytes",
             "Size of the blocks that have passed the retention or exceed `compactor.retention-size`, and wait for `compactor.retention-grace`.";
-        sudden_expiries: IntGauge = "flamelake_compactor_sudden_expiry_tenants",
-            "Tenants of which more than a tenth of the stored time, or more than 14 days, has passed the retention at once, or whose blocks exceed a lowered `compactor.retention-size`. The server logs name them.";
-        blocks_kept: IntGauge = "flamelake_compactor_blocks_kept",
-            "Blocks that can neither become live nor be deleted safely. The server logs name them.";
+        sudden_expiries: IntGaugeVec = "flamelake_compactor_sudden_expiry_tenants",
+            "1 for each tenant of which more than a tenth of the stored time, or more than 14 days, has passed the retention at once, or whose blocks exceed a lowered `compactor.retention-size`.",
+            &["tenant"];
+        blocks_kept: IntGaugeVec = "flamelake_compactor_blocks_kept",
+            "Blocks that can neither become live nor be deleted safely. The server logs name them.", &["tenant"];
         merges_total: IntCounterVec = "flamelake_compactor_merges_total", "Merges committed, by level of the result.", &["level"];
         merge_failures_total: IntCounter = "flamelake_compactor_merge_failures_total", "Merges that failed.";
         lost_races_total: IntCounter = "flamelake_compactor_lost_races_total", "Merges discarded because another commit was first.";
@@ -32,7 +37,8 @@ flamelake_runtime::metrics! {
             "Bytes of merged blocks (in) and of their results (out).", &["direction"];
         blocks: IntGaugeVec = "flamelake_compactor_blocks",
             "Live blocks of the tenants of this compactor, by level (2 includes all higher ones).", &["level"];
-        blocks_excluded: IntGauge = "flamelake_compactor_blocks_aside", "Live blocks that cannot be merged. The server logs name them.";
+        blocks_excluded: IntGaugeVec = "flamelake_compactor_blocks_aside", "Live blocks that cannot be merged. The server logs name them.",
+            &["tenant"];
         last_round: IntGaugeVec = "flamelake_compactor_last_round_timestamp_seconds",
             "When a round over all tenants (merge, cleanup) last ended without a failure, in Unix seconds.", &["work"];
         failed_rounds: IntGaugeVec = "flamelake_compactor_failed_rounds",
@@ -73,9 +79,46 @@ impl Metrics {
     }
 }
 
+/// Replaces all values of a gauge of problems. Only affected tenants have a series. If all are well, one series has the value 0 and an
+/// empty label.
+pub(crate) fn set_by_tenant(gauge: &IntGaugeVec, counts: impl IntoIterator<Item = (TenantId, usize)>) {
+    let affected = counts.into_iter().filter(|(_, count)| *count > 0);
+    let mut counts: HashMap<String, usize> = affected.map(|(tenant, count)| (tenant.to_string(), count)).collect();
+    if counts.is_empty() {
+        counts.insert(String::new(), 0);
+    }
+    for (tenant, count) in &counts {
+        gauge.with_label_values(&[tenant]).set(i64::try_from(*count).unwrap_or(i64::MAX));
+    }
+    // Resetting the whole gauge would let a scrape miss a tenant, which would resolve its alert.
+    for family in gauge.collect() {
+        let labels = family.get_metric().iter().flat_map(|series| series.get_label());
+        for label in labels.filter(|label| !counts.contains_key(label.value())) {
+            gauge.remove_label_values(&[label.value()]).ok();
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_gauge_names_its_tenants_while_their_problems_last() {
+        let gauge = Metrics::register(&prometheus::Registry::new()).sudden_expiries;
+        for (counts, expected) in
+            [(vec![("a", 1), ("b", 2)], "a=1 b=2"), (vec![("a", 0), ("c", 1)], "c=1"), (vec![], "=0")]
+        {
+            set_by_tenant(&gauge, counts.iter().map(|(name, count)| (TenantId::parse(name).unwrap(), *count)));
+            let family = gauge.collect().remove(0);
+            let show = |series: &prometheus::proto::Metric| {
+                format!("{}={}", series.get_label()[0].value(), series.get_gauge().get_value())
+            };
+            let mut shown: Vec<_> = family.get_metric().iter().map(show).collect();
+            shown.sort();
+            assert_eq!(shown.join(" "), expected);
+        }
+    }
 
     #[test]
     fn a_good_round_resets_the_failed_rounds() {

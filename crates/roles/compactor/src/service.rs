@@ -23,7 +23,7 @@ use tracing::warn;
 use crate::active_merges::ActiveMerges;
 use crate::config::{CompactorConfig, TENANTS_AT_ONCE};
 use crate::error::ExclusionReason;
-use crate::metrics::Metrics;
+use crate::metrics::{Metrics, set_by_tenant};
 use crate::ownership::TenantOwnership;
 use crate::schedule::{CatalogSummary, Schedule};
 use crate::shared_tenants::SharedTenants;
@@ -215,10 +215,10 @@ impl Compactor {
         let mut findings = findings.into_inner();
         let held = self.review_effective_size().await;
         findings.expired_bytes += held.bytes;
-        findings.sudden_expiries += held.tenants;
-        self.metrics.blocks_kept.set(i64::try_from(findings.blocks_kept).unwrap_or(i64::MAX));
+        findings.sudden_expiries.extend(held.tenants);
+        set_by_tenant(&self.metrics.blocks_kept, findings.blocks_kept);
         self.metrics.expired_bytes.set(i64::try_from(findings.expired_bytes).unwrap_or(i64::MAX));
-        self.metrics.sudden_expiries.set(findings.sudden_expiries);
+        set_by_tenant(&self.metrics.sudden_expiries, findings.sudden_expiries.into_iter().map(|tenant| (tenant, 1)));
         // Update the block gauges after cleanup as well as after merging. When merging falls behind, its rounds take long, so the gauges
         // would be outdated just when they matter most.
         self.update_block_gauges();
@@ -261,14 +261,16 @@ impl Compactor {
             self.schedule.set_retention_idle(tenant, !waits.contains(&true));
             let mut findings = findings.lock();
             findings.expired_bytes += expiry.waiting_bytes + of_singles.waiting_bytes;
-            findings.sudden_expiries += i64::from(expiry.is_sudden || of_singles.is_sudden);
+            if expiry.is_sudden || of_singles.is_sudden {
+                findings.sudden_expiries.insert(tenant.clone());
+            }
         }
         let is_sweeping = self.needs_sweep(tenant, &facts).await?;
         self.expire_uploads(tenant, is_sweeping).await?;
         self.measure_uploads_if_limited(tenant).await?;
         if is_sweeping {
             let kept = self.sweep(tenant, &facts).await?;
-            findings.lock().blocks_kept += kept;
+            findings.lock().blocks_kept.insert(tenant.clone(), kept);
         }
         Ok(())
     }
@@ -339,7 +341,7 @@ impl Compactor {
 /// The totals of one round of cleanup over all tenants, for the gauges.
 #[derive(Debug, Default)]
 struct CleanupTotals {
-    blocks_kept: usize,
+    blocks_kept: BTreeMap<TenantId, usize>,
     expired_bytes: u64,
-    sudden_expiries: i64,
+    sudden_expiries: BTreeSet<TenantId>,
 }

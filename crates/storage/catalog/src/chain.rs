@@ -151,7 +151,7 @@ impl CatalogStore {
                 }
                 Err(reason) => reason,
             };
-            self.inner.metrics.damaged_objects.inc();
+            self.inner.metrics.damaged_objects.with_label_values(&[tenant.as_str()]).inc();
             tracing::error!(%tenant, key = entry.key, reason, "a checkpoint of the catalog is damaged; using the previous checkpoint");
         }
         Ok(CatalogState::default())

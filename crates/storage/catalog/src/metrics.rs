@@ -11,8 +11,8 @@ flamelake_runtime::metrics! {
         swept: IntCounterVec = "flamelake_catalog_swept_total", "Deleted objects, by kind (orphan, removed, commit).", &["kind"];
         destroyed_blocks: IntCounterVec = "flamelake_catalog_destroyed_blocks_total",
             "Blocks whose files were deleted, by reason (merged, expired, deleted, duplicate, unfinished, removed).", &["reason"];
-        damaged_objects: IntCounter = "flamelake_catalog_damaged_objects_total",
-            "Commits and checkpoints that were skipped because they are damaged or missing.";
+        damaged_objects: IntCounterVec = "flamelake_catalog_damaged_objects_total",
+            "Commits and checkpoints that were skipped because they are damaged or missing.", &["tenant"];
         rescued_blocks: IntCounter = "flamelake_catalog_rescued_blocks_total",
             "Blocks that a repair made live, because their commit was lost or never written.";
     }

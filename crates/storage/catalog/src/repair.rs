@@ -317,7 +317,7 @@ impl CatalogStore {
 
     fn report_repair(&self, tenant: &TenantId, state: &CatalogState, audit: &Audit, damage: &Damage) {
         for (key, reason) in &damage.objects {
-            self.inner.metrics.damaged_objects.inc();
+            self.inner.metrics.damaged_objects.with_label_values(&[tenant.as_str()]).inc();
             error!(%tenant, key, reason, "the catalog is damaged. This list of the tenant's blocks is repaired from the blocks in the bucket automatically; check the result with `flamelake admin catalog verify`");
         }
         for meta in &audit.adoptable {

@@ -45,6 +45,7 @@ impl CatalogStore {
     pub fn new(bucket: Bucket, clock: SharedClock, config: CatalogConfig, registry: &Registry) -> Self {
         let cache = Mutex::new(Cache::new(&config));
         let metrics = Metrics::register(registry);
+        flamelake_runtime::metrics::init_counters_to_zero(&metrics.damaged_objects, &[""]);
         let store_time = ObjectStoreTimeEstimator::new(Arc::clone(&clock));
         let partition_lists = Mutex::new(PartitionListCache::new(&config));
         let upgrade = FormatUpgrade::default();

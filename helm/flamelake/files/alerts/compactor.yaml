@@ -35,25 +35,25 @@ groups:
           summary: 'The number of unmerged blocks keeps growing: queries become slower.'
           runbook_url: docs/runbooks/compactor.md#flamelakecompactionbehind
       - alert: FlamelakeBlocksAside
-        expr: max by (namespace) (flamelake_compactor_blocks_aside) > 0
+        expr: max by (namespace, tenant) (flamelake_compactor_blocks_aside) > 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: 'Some blocks cannot be merged and stay as they are.'
+          summary: 'Some blocks{{ with $labels.tenant }} of tenant {{ . }}{{ end }} cannot be merged and stay as they are.'
           runbook_url: docs/runbooks/compactor.md#flamelakeblocksaside
       - alert: FlamelakeBlocksKept
-        expr: max by (namespace) (flamelake_compactor_blocks_kept) > 0
+        expr: max by (namespace, tenant) (flamelake_compactor_blocks_kept) > 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: 'Some blocks can neither be used nor safely destroyed.'
+          summary: 'Some blocks{{ with $labels.tenant }} of tenant {{ . }}{{ end }} can neither be used nor safely destroyed.'
           runbook_url: docs/runbooks/compactor.md#flamelakeblockskept
       - alert: FlamelakeSuddenExpiry
-        expr: max by (namespace) (flamelake_compactor_sudden_expiry_tenants) > 0
+        expr: max by (namespace, tenant) (flamelake_compactor_sudden_expiry_tenants) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Much of a tenant's history has passed its retention at once, and will be destroyed."
+          summary: 'Much of the history{{ with $labels.tenant }} of tenant {{ . }}{{ end }} has passed its retention at once, and will be destroyed.'
           runbook_url: docs/runbooks/compactor.md#flamelakesuddenexpiry
       - alert: FlamelakeHistoryShortened
         expr: |-

@@ -48,10 +48,10 @@ groups:
           runbook_url: docs/runbooks/pushes.md#flamelakenopushes
       - alert: FlamelakeQueryErrors
         expr: |-
-          sum by (namespace) (rate(flamelake_querier_query_seconds_count{outcome=~"internal|unavailable|unknown|deadline_exceeded|data_loss"}[5m]))
-            / sum by (namespace) (rate(flamelake_querier_query_seconds_count[5m])) > 0.01
-            unless sum by (namespace) (rate(flamelake_querier_query_seconds_count{outcome=~"internal|unavailable|unknown|deadline_exceeded|data_loss"}[2m]))
-            / sum by (namespace) (rate(flamelake_querier_query_seconds_count[2m])) <= 0.01
+          sum by (namespace, origin) (rate(flamelake_querier_query_seconds_count{outcome=~"internal|unavailable|unknown|deadline_exceeded|data_loss"}[5m]))
+            / sum by (namespace, origin) (rate(flamelake_querier_query_seconds_count[5m])) > 0.01
+            unless sum by (namespace, origin) (rate(flamelake_querier_query_seconds_count{outcome=~"internal|unavailable|unknown|deadline_exceeded|data_loss"}[2m]))
+            / sum by (namespace, origin) (rate(flamelake_querier_query_seconds_count[2m])) <= 0.01
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -59,12 +59,12 @@ groups:
           runbook_url: docs/runbooks/queries.md#flamelakequeryerrors
       - alert: FlamelakeQuerySlow
         expr: |-
-          histogram_quantile(0.99, sum by (namespace, le) (rate(flamelake_querier_query_seconds_bucket[5m]))) > 30
-            unless histogram_quantile(0.99, sum by (namespace, le) (rate(flamelake_querier_query_seconds_bucket[2m]))) <= 30
+          histogram_quantile(0.99, sum by (namespace, le) (rate(flamelake_querier_query_seconds_bucket{origin!="server"}[5m]))) > 30
+            unless histogram_quantile(0.99, sum by (namespace, le) (rate(flamelake_querier_query_seconds_bucket{origin!="server"}[2m]))) <= 30
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: 'One query in a hundred takes longer than 30 s.'
+          summary: "One in a hundred of the clients' queries takes longer than 30 s."
           runbook_url: docs/runbooks/queries.md#flamelakequeryslow
       - alert: FlamelakeQueriesRefused
         expr: |-
@@ -91,7 +91,7 @@ groups:
         for: 30m
         labels: {severity: info}
         annotations:
-          summary: "More than a tenth of a tenant's profiles is refused by a rule or a limit."
+          summary: 'More than a tenth of the profiles of tenant {{ $labels.tenant }} is refused by a rule or a limit.'
           runbook_url: docs/runbooks/pushes.md#flamelakediscarding
       - alert: FlamelakeChecksLate
         expr: max by (namespace) (flamelake_findings_incidents_lag_seconds) > 300

@@ -54,10 +54,10 @@ groups:
           summary: 'Blocks that the catalog lists do not exist.'
           runbook_url: docs/runbooks/storage.md#flamelakeblocksmissing
       - alert: FlamelakeCatalogDamaged
-        expr: max by (namespace) (flamelake_catalog_damaged_objects_total) > 0
+        expr: max by (namespace, tenant) (flamelake_catalog_damaged_objects_total) > 0
         labels: {severity: critical}
         annotations:
-          summary: "Part of a tenant's catalog is damaged or missing."
+          summary: 'Part of the catalog{{ with $labels.tenant }} of tenant {{ . }}{{ end }} is damaged or missing.'
           runbook_url: docs/runbooks/storage.md#flamelakecatalogdamaged
       - alert: FlamelakeDirectoryUnreadable
         expr: min by (namespace) (flamelake_directory_readable) == 0

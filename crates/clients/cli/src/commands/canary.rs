@@ -206,6 +206,11 @@ impl Fault {
         }
     }
 
+    /// Whether the server, or a proxy in front of it, was unavailable. A refusal, such as that of a wrong token, is not an outage.
+    fn is_outage(&self) -> bool {
+        matches!(self, Self::Push(_) | Self::Query(_)) && self.may_recover()
+    }
+
     /// The value of the label `outcome` in `flamelake_canary_profiles_total`.
     fn outcome(&self) -> &'static str {
         match self {
@@ -246,7 +251,7 @@ impl Prober {
         let request =
             PushRequest { series: vec![push::build_push_series(labels, profile(pushed).encode_to_vec(), id)] };
         let attempt = async || self.pushes.push(&request).await.map_err(Fault::Push);
-        let outcome = self.retry_until(deadline, Fault::Push(self.timeout_error()), attempt).await;
+        let outcome = self.retry_until("push", deadline, Fault::Push(self.timeout_error()), attempt).await;
         outcome.map_err(|fault| self.count_failure(Age::New, fault))?;
         self.metrics.push_seconds.observe(self.since(began));
         Ok(pushed)
@@ -270,7 +275,7 @@ impl Prober {
                 found => Err(Fault::Wrong { age, at_ms, value, found }),
             }
         };
-        let outcome = self.retry_until(deadline, Fault::Query(self.timeout_error()), attempt).await;
+        let outcome = self.retry_until("query", deadline, Fault::Query(self.timeout_error()), attempt).await;
         outcome.map_err(|fault| self.count_failure(age, fault))?;
         self.metrics.query_seconds.observe(self.since(began));
         self.metrics.profiles.with_label_values(&[age.word(), "found"]).inc();
@@ -280,17 +285,21 @@ impl Prober {
     }
 
     /// Repeats `attempt` until it succeeds or fails for good. At the deadline, it returns the last fault, or `timeout` if no attempt has
-    /// ended.
+    /// ended. The first attempt is counted under `request`, because that is what another client would have seen.
     async fn retry_until(
         &self,
+        request: &str,
         deadline: Duration,
         timeout: Fault,
         attempt: impl AsyncFn() -> Result<(), Fault>,
     ) -> Result<(), Fault> {
         let mut last = timeout;
+        let mut is_first_served = None;
         let attempts = async {
             loop {
-                match attempt().await {
+                let outcome = attempt().await;
+                is_first_served.get_or_insert(!outcome.as_ref().is_err_and(Fault::is_outage));
+                match outcome {
                     Err(fault) if fault.may_recover() && !self.wait.is_zero() => last = fault,
                     outcome => return outcome,
                 }
@@ -298,6 +307,8 @@ impl Prober {
             }
         };
         let outcome = self.run_until(deadline, attempts).await;
+        let first = if is_first_served == Some(true) { "served" } else { "failed" };
+        self.metrics.requests.with_label_values(&[request, first]).inc();
         outcome.unwrap_or(Err(last))
     }
 
@@ -346,6 +357,9 @@ flamelake_runtime::metrics! {
         profiles: IntCounterVec = "flamelake_canary_profiles_total",
             "Profiles that the canary looked for, by age (new, old) and outcome: found, missing, wrong, push_failed, query_failed.",
             &["age", "outcome"];
+        requests: IntCounterVec = "flamelake_canary_requests_total",
+            "First attempts of the canary's requests (push, query), by outcome: served, or failed if the server or a proxy was unavailable.",
+            &["request", "outcome"];
         push_seconds: Histogram = "flamelake_canary_push_duration_seconds", "Time until a push was acknowledged, repetitions included.";
         query_seconds: Histogram = "flamelake_canary_query_duration_seconds", "Time until a query found a profile, repetitions included.";
         failing: IntGaugeVec = "flamelake_canary_failing", "1 if the last check of a profile of this age (new, old) has failed, else 0.", &["age"];
@@ -364,6 +378,11 @@ impl Metrics {
             }
         }
         metrics.profiles.with_label_values(&[Age::New.word(), "push_failed"]);
+        for request in ["push", "query"] {
+            for outcome in ["served", "failed"] {
+                metrics.requests.with_label_values(&[request, outcome]);
+            }
+        }
         metrics
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use flamelake_catalog::CatalogError;
 use flamelake_config::{ByteSize, format_duration};
+use flamelake_model::TenantId;
 use flamelake_object_storage::SizeLimit;
 use tracing::{info, warn};
 
@@ -14,9 +15,9 @@ use crate::Compactor;
 use crate::size_account::SizeAccount;
 
 /// The blocks that the configured size will displace when it applies.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct HeldBlocks {
-    pub(crate) tenants: i64,
+    pub(crate) tenants: Vec<TenantId>,
     pub(crate) bytes: u64,
 }
 
@@ -73,5 +74,5 @@ fn warn_of_excess(inventory: &StorageInventory, configured: SizeLimit, left: Dur
             "more is stored than compactor.retention-size allows: if that is a mistake, raise the size before the oldest profiles are destroyed. To apply the size now, start once with compactor.retention-grace=0s"
         );
     }
-    HeldBlocks { tenants: bytes_by_tenant.len() as i64, bytes: bytes_by_tenant.values().sum() }
+    HeldBlocks { bytes: bytes_by_tenant.values().sum(), tenants: bytes_by_tenant.into_keys().cloned().collect() }
 }
