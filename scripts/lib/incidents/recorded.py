@@ -35,7 +35,7 @@ TRUTHS = {
     "orders-koa": {"-recompile": name_cause("checkRequest|ajv"), "-surge": Truth()},
     "orders-echo": {"-detach": name_cause("renewLease"), "-lull": Truth()},
     "orders-javalin": {"-expire": name_cause("findExchangeRate"), "-surge": Truth()},
-    "restarts-go": {"-oom": Truth(True, "restarts", ("keepReceipt", "last heap")), "-crash": Truth(True, names=("restart", "^(?!.*heap)")),
+    "restarts-go": {"-oom": Truth(True, "restarts", ("keepReceipt", "last heap")), "-crash": Truth(True, "restarts", ("restarted", "^(?!.*heap)")),
                     "-deploy": Truth(), "-job": Truth()},
     "restarts-datadog-node": {"-oom": Truth(True, "restarts", ("keepReceipt", "memory ran out"))},
     "restarts-python": {"-crash": Truth(True, names=("restart", "^(?!.*heap)"))},

@@ -10,7 +10,8 @@ use flamelake_model::{DAY_MS, ErrorCode, ProfileId, StatusError, TimeRange, Time
 use flamelake_query_model::coverage::Coverage;
 use flamelake_query_model::query::{Query, SampleFilter, Selection, kind};
 use flamelake_readings::reading::{
-    MachineUptime, ProfileAggregationParams, ProfileAggregator, TimeSteps, list_pooled_services_with_two_profilers,
+    MachineUptime, ProfileAggregationParams, ProfileAggregator, TimeSteps, add_run_labels,
+    list_pooled_services_with_two_profilers,
 };
 use flamelake_rpc::large_answers::run_blocking;
 
@@ -76,8 +77,9 @@ impl QueryFrontend {
         }
         let mut cell_ms = steps.push_summary_resolution_ms();
         let mut sample_labels = request.senders.as_ref().map(|it| it.sample_labels.clone()).unwrap_or_default();
+        let with_runs = &CoverageInput { group_by: add_run_labels(&input.group_by), ..input.clone() };
         let parts = loop {
-            match Box::pin(self.fetch_comparable_coverage(request, input, cell_ms, &mut sample_labels)).await {
+            match Box::pin(self.fetch_comparable_coverage(request, with_runs, cell_ms, &mut sample_labels)).await {
                 Ok(parts) => break parts,
                 Err(error) if error.code != ErrorCode::ResourceExhausted => return Err(error),
                 // The answer was too large. The query asked for time buckets that are shorter than one step of the chart. Retry with one

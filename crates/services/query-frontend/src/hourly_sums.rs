@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flamelake_model::hourly::{HourlySumsBlock, start_of_hour};
+use flamelake_model::empty_profile::is_storage_marker_label;
 use flamelake_model::selector::Selector;
 use flamelake_model::{HOUR_MS, StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_query_model::query::Selection;
@@ -118,7 +119,8 @@ impl HourlySums {
                 " Sums that were made without the label {names} (hourly_labels) are left out, because the selector needs it."
             );
         }
-        let groups = group_by.iter().map(String::as_str).filter(|name| *name != label_name::SAMPLING_RULE_LABEL);
+        let is_hidden = |name: &str| name == label_name::SAMPLING_RULE_LABEL || is_storage_marker_label(name);
+        let groups = group_by.iter().map(String::as_str).filter(|name| !is_hidden(name));
         if let Some(names) =
             list(groups.filter(|name| blocks.iter().any(|block| block.hourly_sums_may_omit_label(name))))
         {

@@ -5,6 +5,7 @@
 
 mod chunk;
 mod events;
+mod jvm;
 mod measures;
 mod settings;
 mod tally;

@@ -13,8 +13,8 @@ pub fn profile_type_from_labels(labels: &Labels) -> Option<&str> {
     labels.get(label_name::PROFILE_TYPE).or_else(|| labels.get(label_name::EMPTY_PROFILE_TYPE_LABEL))
 }
 
-/// Whether `name` is `__empty__`, `__states__`, `__hourly__` or `__machine__`. These hidden labels describe how to interpret the values of a series, and
-/// the API does not return them.
+/// Whether `name` is a hidden label such as `__empty__`. These labels describe the values of a series or their sender, and the API does
+/// not return them.
 pub fn is_storage_marker_label(name: &str) -> bool {
     matches!(
         name,
@@ -22,6 +22,8 @@ pub fn is_storage_marker_label(name: &str) -> bool {
             | label_name::GAUGE_SAMPLE_TYPES_LABEL
             | label_name::HOURLY_SUM_WEIGHT_LABEL
             | label_name::MACHINE_PROFILER_LABEL
+            | label_name::RUN_LABEL
+            | label_name::FULL_HEAP_LABEL
     )
 }
 

@@ -52,6 +52,11 @@ pub mod label_name {
     pub const HOURLY_SUM_WEIGHT_LABEL: &str = "__hourly__";
     /// `true` on profiles from a [profiler of a whole machine](crate::sender). Hidden from clients.
     pub const MACHINE_PROFILER_LABEL: &str = "__machine__";
+    /// Tells a process from the earlier ones with the same labels. It is derived from the profile, such as from a JVM's start time. It is
+    /// not among the labels that identify a process in rates and averages. Hidden from clients.
+    pub const RUN_LABEL: &str = "__run__";
+    /// `true` if the heap of the process was still full after its last garbage collection. Hidden from clients.
+    pub const FULL_HEAP_LABEL: &str = "__full_heap__";
     /// The tenant of a series in the answer to a query. Never stored.
     pub const TENANT_ID: &str = "__tenant_id__";
     /// The SDK that sent the profile. Used for language detection.

@@ -196,6 +196,13 @@ impl ProfileDecoder {
             && !is_event()
     }
 
+    /// Returns the address of the kernel's library `[vdso]`, if a validated profile lists it. Linux chooses it at random for each program
+    /// that it starts.
+    pub fn find_vdso_address(&self) -> Option<u64> {
+        let vdso = self.profile.mappings.iter().find(|mapping| self.text(mapping.filename) == "[vdso]")?;
+        Some(vdso.memory_start)
+    }
+
     /// Type and unit of each value column.
     pub fn sample_types(&self) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
         self.profile.sample_types.iter().map(|t| (self.text(t.kind), self.text(t.unit)))

@@ -25,6 +25,7 @@ mod series;
 mod windows;
 mod weight_groups;
 mod sampling;
+mod runs;
 mod duplicates;
 mod hourly;
 mod cpu_caveats;
@@ -52,6 +53,8 @@ use self::machine::find_sampled_time;
 pub use self::periods::ProfilingPeriod;
 use self::periods::{extend_to_edges, hold_hourly, hold_own_time, hold_pool, hold_summaries, length, unite};
 use self::pools::{hold_member, sum_running_ms_of_members};
+use self::runs::list_runs;
+pub use self::runs::{RunProfiles, add_run_labels};
 use self::sampling::{sampling_note, take_kept_share};
 use self::steady::list_steady_runs;
 pub use self::steps::TimeSteps;
@@ -159,6 +162,8 @@ pub struct ProcessPushHistory {
     pub sender: SenderKind,
     /// The periods in which the process pushed profiles, oldest first.
     pub periods: Vec<ProfilingPeriod>,
+    /// What the profiles say about restarts. Empty unless the query groups by pod.
+    pub runs: Vec<RunProfiles>,
     /// The index of the process's profile type in the list of types that the query read.
     pub part: usize,
     groups: Vec<GroupTotals>,
@@ -271,7 +276,7 @@ impl ProfileAggregator {
     /// pushed profiles, and what the values of those profiles add up to.
     ///
     /// Sampling rules may have dropped some profiles during ingestion. To have the rates corrected for that, group `push_summaries`
-    /// by the labels in `params.group_by`, followed by [`label_name::SAMPLING_RULE_LABEL`].
+    /// by the labels in `params.group_by` or those of [`add_run_labels`], followed by [`label_name::SAMPLING_RULE_LABEL`].
     pub fn new(push_summaries: Vec<Coverage>, params: ProfileAggregationParams) -> Self {
         let ProfileAggregationParams { profile_type, steps, group_by, sample_labels, machines } = params;
         let are_states =
@@ -281,6 +286,7 @@ impl ProfileAggregator {
         for (part, coverage) in push_summaries.into_iter().enumerate() {
             let steady_runs = list_steady_runs(&coverage.processes);
             processes.extend(coverage.processes.into_iter().zip(steady_runs).map(|(mut process, steady_runs)| {
+                let runs = list_runs(&process, group_by.len());
                 let kept_share = take_kept_share(&mut process.groups, group_by.len());
                 // An entry in the list of processes is not always a real process. It can be a precomputed sum over many similar processes,
                 // or over one hour. A label on such an entry gives the factor by which its values are multiplied when a rate is computed.
@@ -307,6 +313,7 @@ impl ProfileAggregator {
                     labels: process.labels,
                     sender,
                     periods,
+                    runs,
                     part,
                     groups: process.groups,
                     members: process.members,

@@ -481,6 +481,24 @@ async fn labels_that_are_not_stored_count_too() {
 }
 
 #[tokio::test]
+async fn the_address_space_of_a_go_process_tells_it_from_the_next_one_in_its_pod() {
+    let find = async |spy: &str, pod: &str, address: u64| {
+        let harness = Harness::limited(|limits| limits.max_label_names_per_series = 4);
+        let own = [("__name__", "process_cpu"), ("service_name", "s"), ("pyroscope_spy", spy), ("pod", pod)];
+        let profile = cpu().add_sample("a", &[1]).add_binary_mapping("[vdso]", "", address, address + 8192, false);
+        harness.push(vec![with_labels(&own, vec![profile.gzip()])]).await.unwrap();
+        let stored = labels(&harness.frames()[0], 0);
+        stored.split(' ').find_map(|label| label.strip_prefix("__run__=")).map(str::to_owned)
+    };
+    let first = find("gospy", "a", 1 << 40).await;
+    assert!(first.is_some());
+    assert_eq!(find("gospy", "a", 1 << 40).await, first);
+    assert_ne!(find("gospy", "a", 1 << 41).await, first);
+    assert_eq!(find("gospy", "", 1 << 40).await, None, "replicas that share their labels");
+    assert_eq!(find("pyspy", "a", 1 << 40).await, None);
+}
+
+#[tokio::test]
 async fn labels_with_two_values_are_refused() {
     let labels = [("__name__", "process_cpu"), ("service_name", "s"), ("a", "1"), ("a", "2")];
     let (text, counted) = Harness::new().refused_with(&labels, good()).await;
@@ -514,7 +532,7 @@ async fn the_rate_limit_refuses_until_time_has_passed() {
     harness.push_one(half()).await.unwrap();
     let error = harness.push_one(half()).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::ResourceExhausted);
-    let text = "push rate limit (1.0 MiB) exceeded while adding 600 KiB: send less, or raise ingestion_rate_mb";
+    let text = "push rate limit (1.0 MiB) exceeded while adding 600 KiB: send less, or ask the operator for a higher ingestion_rate_mb";
     assert_eq!(error.message, text);
     assert_eq!(harness.discarded(), "rate_limited=1");
     harness.clock.advance(Duration::from_secs(1));

@@ -93,6 +93,8 @@ pub(super) struct Gap {
     pub(super) has_shifted: bool,
     /// Whether a process with a new id has taken the place of another.
     pub(super) is_new_process: bool,
+    /// Whether a process has reported a full heap for the last time.
+    pub(super) is_heap_full: bool,
 }
 
 /// The end of a pod's work.
@@ -149,6 +151,11 @@ impl Pod {
 
     pub(super) fn is_running(&self) -> bool {
         self.is_profiled.iter().rev().take(RECENT).any(|is_profiled| *is_profiled)
+    }
+
+    /// Whether a process has reported a full heap in some of the `minutes`, and never again.
+    pub(super) fn has_full_heap(&self, minutes: Range<usize>) -> bool {
+        self.gaps.iter().take(minutes.end).skip(minutes.start).any(|gap| gap.is_heap_full)
     }
 
     pub(super) fn list_costs(&self, function: &str) -> Cow<'_, [Option<f64>]> {

@@ -369,7 +369,7 @@ impl PodRecord {
         let to_gap = |minute: &Minute| Gap {
             unprofiled_ms: i64::from(minute.unprofiled_seconds) * SECOND_MS,
             has_shifted: minute.has_shifted,
-            is_new_process: false,
+            ..Gap::default()
         };
         let mut pod = Pod {
             totals: minutes.iter().map(|minute| (minute.presence == Presence::Began).then_some(minute.level)).collect(),
@@ -378,12 +378,7 @@ impl PodRecord {
             functions: BTreeMap::new(),
             stop: None,
         };
-        for at_ms in self.runs.list_restarts_ms().into_iter().filter(|at_ms| *at_ms >= span.from_ms) {
-            let gap = pod.gaps.get_mut(((at_ms - span.from_ms) / MINUTE_MS) as usize);
-            if let Some(gap) = gap {
-                gap.is_new_process = true;
-            }
-        }
+        self.runs.mark_minutes(span, &mut pod.gaps);
         if is_from_machines {
             for minute in pod.life() {
                 pod.totals[minute].get_or_insert(0.0);

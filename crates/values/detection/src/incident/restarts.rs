@@ -1,7 +1,6 @@
 //! Finds the pods whose processes keep restarting, and the heaps that climbed before they died.
 //!
-//! Profiles do not show why a process ended. They show a *break*: a pause in a pod's profiles, or a new process id. A break is known to
-//! be a restart if the id has changed, or if the heap has fallen back.
+//! A *break* is a new process id, or a pause in a pod's profiles. A pause is known to be a restart only if the heap has fallen back.
 
 use std::ops::Range;
 
@@ -9,11 +8,11 @@ use flamelake_model::MINUTE_MS;
 use flamelake_readings::topic::ProfileCategory;
 
 use super::cause::Chain;
-use super::grid::{Grid, Pod, PodId};
+use super::grid::{Grid, Pod, PodId, PodInterval};
 use super::minutes::{find_longest_run, highest, is_most, list_known, list_runs, lowest, median};
 use super::stacks::{CallTree, PodIntervalStacks};
 use super::verdict::{Baseline, Restarts, Symptom, Verdict};
-use super::{AWAY_MAX, COMPARED, FILLING, GAP_SLACK_MS, MOST, NOTABLE, RECENT, STEADY};
+use super::{AWAY_MAX, COMPARED, FILLING, GAP_SLACK_MS, MOST, NOTABLE, RECENT, RISE, STEADY};
 use crate::climb::{Climb, levels_off, measure_jitter};
 use crate::reset::{Fall, FallContext};
 
@@ -75,17 +74,17 @@ impl Grid {
     /// Whether a pod's profiles have paused, or its process is a new one. Only then can there be restarts.
     pub fn has_gaps(&self) -> bool {
         let has_pause = |pod: &Pod| self.shows_gaps(pod) && pod.list_pauses_ms()[pod.life()].iter().any(|it| *it > 0);
-        self.has_recent_gaps() || self.pods.values().any(|pod| pod.has_new_process() || has_pause(pod))
+        self.has_recent_gaps() || self.pods.values().any(|pod| pod.count_new_processes() > 0 || has_pause(pod))
     }
 }
 
 impl Pod {
-    fn has_new_process(&self) -> bool {
-        self.gaps.iter().any(|gap| gap.is_new_process)
+    fn count_new_processes(&self) -> usize {
+        self.gaps.iter().filter(|gap| gap.is_new_process).count()
     }
 
     /// Returns for each minute by how much its unprofiled time exceeds that of a usual minute. A scraper always leaves some time out.
-    fn list_pauses_ms(&self) -> Vec<i64> {
+    pub(super) fn list_pauses_ms(&self) -> Vec<i64> {
         let of_profiled = self.gaps.iter().zip(&self.totals).filter(|(_, total)| total.is_some());
         let usual = median(of_profiled.map(|(gap, _)| gap.unprofiled_ms as f64)).unwrap_or_default() as i64;
         let usual = if self.life().len() >= 2 * RECENT { usual } else { 0 };
@@ -100,9 +99,18 @@ impl<'a> RestartSigns<'a> {
         Self { main, others: &[], last_heaps: None, days: &[], listening_since_ms: None }
     }
 
-    /// Returns the verdict on the pods that keep restarting. If it has `compared` intervals, [`name_leak`] finds its cause in them.
-    pub fn find_restarts(self) -> Option<Verdict> {
-        let lives = self.main.pods.keys().filter_map(|id| PodLife::new(self, id));
+    /// Returns a verdict for each location whose pods keep restarting, those with the most pods first. If a verdict has `compared`
+    /// intervals, [`name_leak`] finds its cause in them.
+    pub fn list_restarts(self) -> Vec<Verdict> {
+        let locations = self.main.list_locations().into_iter();
+        let mut verdicts: Vec<_> = locations.filter_map(|location| self.find_restarts_in(location)).collect();
+        verdicts.sort_by_key(|verdict| std::cmp::Reverse(verdict.extent.pod_count));
+        verdicts
+    }
+
+    fn find_restarts_in(self, location: &[String]) -> Option<Verdict> {
+        let pods = self.main.pods.keys().filter(|id| id.location == location);
+        let lives = pods.filter_map(|id| PodLife::new(self, id));
         let loops: Vec<_> = lives.filter_map(|life| Some((life.find_loop()?, life))).collect();
         let breaks = || loops.iter().flat_map(|(breaks, _)| breaks);
         let onset = breaks().map(|it| it.onset).min()?;
@@ -111,9 +119,10 @@ impl<'a> RestartSigns<'a> {
             are_certain: is_most(breaks().filter(|it| it.is_restart).count(), breaks().count()),
             is_out_of_memory: breaks().any(|it| it.is_out_of_memory),
         });
-        let of_heap = loops.iter().find_map(|(breaks, life)| life.describe_last_heap(symptom, onset, breaks));
+        let of_heap = loops.iter().find_map(|(breaks, life)| life.describe_memory(symptom, onset, breaks));
         Some(Verdict {
             pods: loops.iter().map(|(_, life)| life.id.name.clone()).filter(|name| !name.is_empty()).collect(),
+            extent: self.main.to_extent(location, loops.len()),
             is_of_several: loops.len() > 1,
             ..of_heap.unwrap_or_else(|| Verdict::new(symptom, self.main, onset))
         })
@@ -153,8 +162,10 @@ impl<'a> PodLife<'a> {
         if steady.is_none() {
             is_profiled[born..last].fill(true);
         }
-        // Each kind would place one restart in a minute of its own, so only the first with ids counts.
-        let with_ids = kinds.iter().find(|(_, pod)| pod.has_new_process());
+        // Each kind would place one restart in a minute of its own, so only one kind counts. A process that dies within seconds may send
+        // a heap, but no CPU profile.
+        let with_ids = kinds.iter().filter(|(_, pod)| pod.count_new_processes() > 0);
+        let with_ids = with_ids.min_by_key(|(_, pod)| std::cmp::Reverse(pod.count_new_processes()));
         let is_new_process = minutes.map(|at| with_ids.is_some_and(|(_, pod)| pod.gaps[at].is_new_process)).collect();
         let has_container_ids = with_ids.is_some_and(|(kind, _)| kind.is_from_machines);
         Some(Self { signs, id, steady, is_profiled, is_new_process, has_container_ids, born })
@@ -214,8 +225,9 @@ impl<'a> PodLife<'a> {
                 let life = breaks.last().map_or(self.born, |last| last.minute + 1)..minute + 1;
                 let has_climbed = is_restart && self.has_heap_climbed(life, &breaks);
                 let onset = gap.map_or(minute, |gap| gap.start);
+                let is_out_of_memory = is_new && self.signs.main.pods[self.id].has_full_heap(onset - 1..minute + 1);
                 if is_new || has_climbed || self.signs.was_listening(onset) {
-                    breaks.push(Break { onset, minute, is_restart, is_out_of_memory: false, has_climbed });
+                    breaks.push(Break { onset, minute, is_restart, is_out_of_memory, has_climbed });
                 }
             }
         }
@@ -256,16 +268,19 @@ impl<'a> PodLife<'a> {
             || is_most(clear, series.len()) && self.signs.was_steady_yesterday()
     }
 
-    /// Whether the next break is not overdue, and the pod has not been removed. Kubernetes waits up to five minutes before a restart.
+    /// Whether the next break is not overdue, and the pod has not been removed. The time in which a pod awaits its restart is not calm.
     fn goes_on(&self, breaks: &[Break]) -> bool {
         let minutes = self.is_profiled.len();
-        let calm = breaks.last().map_or(minutes, |last| minutes - last.minute);
         let end = self.is_profiled.iter().rposition(|it| *it).map_or(0, |last| last + 1);
+        let calm = breaks.last().map_or(minutes, |last| end.saturating_sub(last.minute));
+        let is_overdue = match breaks {
+            // One death says nothing about the time until the next.
+            [_] => calm > AWAY_MAX,
+            _ => calm > RECENT && calm as f64 >= OVERDUE * measure_spacing(breaks),
+        };
         let is_successor = |other: &Pod| other.life().start + RECENT > end && other.life().start > self.born;
         let is_replaced = end + RECENT <= minutes && self.signs.main.pods.values().any(is_successor);
-        calm as f64 <= (OVERDUE * measure_spacing(breaks)).max(AWAY_MAX as f64)
-            && end + AWAY_MAX > minutes
-            && !is_replaced
+        !is_overdue && end + AWAY_MAX > minutes && !is_replaced
     }
 
     /// Returns the known sizes of the heap in some minutes.
@@ -308,10 +323,18 @@ impl<'a> PodLife<'a> {
         life.start..life.start + life.len().div_ceil(2)
     }
 
-    /// Returns a verdict that compares the heap before the last death with a healthy one, if memory had a part in the `breaks`.
-    fn describe_last_heap(&self, symptom: Symptom, onset: usize, breaks: &[Break]) -> Option<Verdict> {
+    /// Returns a verdict that compares the time before the last death with a healthy one, if memory had a part in the `breaks`.
+    fn describe_memory(&self, symptom: Symptom, onset: usize, breaks: &[Break]) -> Option<Verdict> {
         let deaths: Vec<_> = breaks.iter().filter(|it| it.has_climbed || it.is_out_of_memory).collect();
         let death = deaths.last().filter(|last| last.is_out_of_memory || deaths.len() >= CLEAR_BREAKS_MIN)?;
+        let (kind, [before, now]) = self.compare_heaps(death).or_else(|| self.compare_allocations(death))?;
+        let mut verdict = Verdict { before: before.total, now: now.total, ..Verdict::new(symptom, kind, onset) };
+        verdict.chart = kind.draw(&kind.pods[self.id].totals, onset);
+        verdict.compared = Some((Baseline::Past, [before, now]));
+        Some(verdict)
+    }
+
+    fn compare_heaps(&self, death: &Break) -> Option<(&'a Grid, [PodInterval; 2])> {
         let heap = self.signs.find_heap()?;
         let sizes = &heap.pods.get(self.id)?.totals;
         let last_minutes = (0..=death.minute).rev().filter_map(|minute| Some((minute, sizes[minute]?))).take(RECENT);
@@ -322,10 +345,17 @@ impl<'a> PodLife<'a> {
         let now = reported
             .or_else(|| heap.to_interval(self.id, fullest..fullest + 1))
             .filter(|now| now.total > before.total)?;
-        let mut verdict = Verdict { before: before.total, now: now.total, ..Verdict::new(symptom, heap, onset) };
-        verdict.chart = heap.draw(sizes, onset);
-        verdict.compared = Some((Baseline::Past, [before, now]));
-        Some(verdict)
+        Some((heap, [before, now]))
+    }
+
+    /// Java's agent does not show what a full heap holds, but it shows which code has allocated more. The start of a process is left out
+    /// on both sides, because it allocates much.
+    fn compare_allocations(&self, death: &Break) -> Option<(&'a Grid, [PodInterval; 2])> {
+        let kind = self.signs.others.iter().find(|kind| kind.measure.category == ProfileCategory::Allocations)?;
+        let healthy = self.find_healthy_minutes(&self.list_breaks(), death.onset);
+        let before = kind.to_interval(self.id, healthy.start.max(healthy.end.saturating_sub(COMPARED))..healthy.end)?;
+        let now = kind.to_interval(self.id, death.onset.saturating_sub(RECENT - 1)..death.onset)?;
+        (death.is_out_of_memory && now.total >= RISE * before.total).then_some((kind, [before, now]))
     }
 }
 
@@ -337,9 +367,9 @@ fn measure_spacing(breaks: &[Break]) -> f64 {
     }
 }
 
-/// Names the function that holds the difference between the last heap and the healthy one. `stacks` are those of the compared intervals.
+/// Names the function that holds or allocates more than in a healthy process. `stacks` are those of the compared intervals.
 pub fn name_leak(verdict: &mut Verdict, stacks: &[PodIntervalStacks; 2]) {
     let (tree, sides) = CallTree::join(stacks);
     let cause = Chain::follow(&tree, &sides.subtract(1.0)).name_cause();
-    verdict.cause = cause.map(|(_, cause)| cause).unwrap_or_default();
+    verdict.cause = cause.map(|(_, cause)| tree.add_path(cause, &sides)).unwrap_or_default();
 }

@@ -2,6 +2,7 @@
 
 use crate::FormatError;
 use crate::jfr::chunk::Chunk;
+use crate::jfr::jvm::JvmEvent;
 use crate::jfr::labels_snapshot::Context;
 use crate::jfr::measures::CostReader;
 use crate::jfr::metadata::{Class, Map};
@@ -25,6 +26,7 @@ enum Event<'a> {
     Measured(CostReader<'a>),
     /// A `datadog.Endpoint` event, which names the endpoint of a request when its first span ends.
     Endpoint(ReadPlan<'a>),
+    Jvm(JvmEvent<'a>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +43,10 @@ impl<'a> Event<'a> {
             "jdk.ExecutionSample" => Self::Sample(plan(&SAMPLE), IsWall::No),
             "profiler.WallClockSample" => Self::Sample(plan(&SAMPLE), IsWall::Yes),
             "datadog.Endpoint" => Self::Endpoint(plan(&["localRootSpanId", "endpoint"])),
-            _ => Self::Measured(CostReader::new(class, &chunk.classes)?),
+            _ => match JvmEvent::new(class, &chunk.classes) {
+                Some(event) => Self::Jvm(event),
+                None => Self::Measured(CostReader::new(class, &chunk.classes)?),
+            },
         })
     }
 }
@@ -101,6 +106,7 @@ fn add(chunk: &Chunk<'_>, kind: &mut Event<'_>, event: &[u8], profiles: &mut Pro
             profiles.endpoints.insert(root_span, name);
             Ok(())
         }
+        Event::Jvm(kind) => profiles.jvm.add(kind, event, &chunk.pools),
         Event::Measured(measure) => {
             let (trace, context, values) = measure.read(&mut reader, chunk.ticks_per_s)?;
             profiles.add(measure.tally, trace, context, values)

@@ -34,6 +34,10 @@ pub(crate) enum Value<'a> {
     State(&'a str),
     Thread(&'a str),
     Class(&'a str),
+    /// Whether an event was written after a collection, or before it.
+    IsAfterCollection(bool),
+    /// The address space of a heap with this limit.
+    Space(i64),
     /// The id of the event type with this name.
     Type(&'a str),
 }
@@ -60,6 +64,8 @@ const TRACE: i64 = 24;
 const STATES: i64 = 25;
 const TIMESPAN: i64 = 26;
 const THREAD: i64 = 27;
+const WHEN: i64 = 28;
+const SPACE: i64 = 29;
 const FIRST_EVENT: i64 = 300;
 
 /// A builder for one chunk of a test recording.
@@ -218,6 +224,14 @@ impl Chunk {
                 out.extend(varint(number_of(&mut self.symbols, name.to_owned()) as u64));
                 (CLASS, true, None)
             }
+            Value::IsAfterCollection(is_after) => {
+                out.push(1 + u8::from(is_after));
+                (WHEN, true, None)
+            }
+            Value::Space(limit) => {
+                out.extend([varint(1), varint(limit as u64)].concat());
+                (SPACE, false, None)
+            }
             Value::State(state) => {
                 let number = number_of(&mut self.states, state.to_owned());
                 out.extend(varint(number as u64));
@@ -255,7 +269,8 @@ impl Chunk {
         let classes: Vec<u8> =
             (1..=self.symbols.len() as u64).flat_map(|at| [varint(at), varint(at)].concat()).collect();
         let out = [
-            vec![1, 0, 0, 0, 1, 6],
+            vec![1, 0, 0, 0, 1, 7],
+            pool(WHEN, 2, texts(&["Before GC", "After GC"].map(str::to_owned))),
             pool(SYMBOL, self.symbols.len(), texts(&self.symbols)),
             pool(CLASS, self.symbols.len(), classes),
             pool(METHOD, methods.len(), pairs(&methods)),
@@ -293,6 +308,12 @@ impl Chunk {
             (TRACE, types("StackTrace"), vec![own("truncated", LONG, false, false), own("frames", FRAME, false, true)]),
             (STATES, types("ThreadState"), vec![own("name", TEXT, false, false)]),
             (THREAD, "java.lang.Thread".to_owned(), vec![own("javaName", TEXT, false, false)]),
+            (WHEN, types("GCWhen"), vec![own("when", TEXT, false, false)]),
+            (
+                SPACE,
+                types("VirtualSpace"),
+                vec![own("committedSize", LONG, false, false), own("reservedSize", LONG, false, false)],
+            ),
             (TIMESPAN, "jdk.jfr.Timespan".to_owned(), vec![own("value", TEXT, false, false)]),
         ];
         for (at, (name, fields)) in self.types.iter().enumerate() {

@@ -66,6 +66,8 @@ pub(crate) struct Pools<'a> {
     /// The frames of all stack traces, each leaf first.
     frames: Vec<Frame>,
     thread_states: Map<ThreadState>,
+    /// The id of the constant that marks an event as written after a garbage collection.
+    after_collection: Option<i64>,
     /// The Java name and the operating system name of each thread.
     threads: Map<[Text<'a>; 2]>,
 }
@@ -120,6 +122,10 @@ impl<'a> Pools<'a> {
         self.thread_states.get(&state).copied().unwrap_or(ThreadState::Other)
     }
 
+    pub(crate) fn is_after_collection(&self, when: i64) -> bool {
+        self.after_collection == Some(when)
+    }
+
     pub(crate) fn thread_name(&self, thread: i64) -> Option<&str> {
         self.threads.get(&thread)?.iter().map(|name| self.text(name)).find(|name| !name.is_empty())
     }
@@ -172,6 +178,7 @@ impl<'a> Pools<'a> {
             Constants::Traces(..) => self.traces.reserve(count),
             Constants::Strings
             | Constants::ThreadStates(_)
+            | Constants::CollectionTimes(_)
             | Constants::Threads(_)
             | Constants::Classes(_)
             | Constants::Others(_) => {}
@@ -194,6 +201,12 @@ impl<'a> Pools<'a> {
                 let [text] = plan.texts(reader)?;
                 let state = ThreadState::of(self.text(&text));
                 self.thread_states.insert(number, state);
+            }
+            Constants::CollectionTimes(plan) => {
+                let [text] = plan.texts(reader)?;
+                if self.text(&text) == "After GC" {
+                    self.after_collection = Some(number);
+                }
             }
             Constants::Threads(plan) => drop(self.threads.insert(number, plan.texts(reader)?)),
             Constants::Classes(plan) => {
@@ -240,6 +253,7 @@ enum Constants<'a> {
     Strings,
     Symbols(ReadPlan<'a>),
     ThreadStates(ReadPlan<'a>),
+    CollectionTimes(ReadPlan<'a>),
     Threads(ReadPlan<'a>),
     Classes(ReadPlan<'a>),
     Methods(ReadPlan<'a>),
@@ -255,6 +269,7 @@ impl<'a> Constants<'a> {
             "java.lang.String" => Self::Strings,
             "jdk.types.Symbol" => Self::Symbols(plan(&["string"])),
             "jdk.types.ThreadState" => Self::ThreadStates(plan(&["name"])),
+            "jdk.types.GCWhen" => Self::CollectionTimes(plan(&["when"])),
             "java.lang.Thread" => Self::Threads(plan(&["javaName", "osName"])),
             "java.lang.Class" => Self::Classes(plan(&["name"])),
             "jdk.types.Method" => Self::Methods(plan(&["type", "name"])),

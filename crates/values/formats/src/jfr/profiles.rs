@@ -9,6 +9,7 @@ use hashbrown::hash_map::Entry;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::jfr::frames::{write_allocated, write_frame_name};
+use crate::jfr::jvm::JvmFacts;
 use crate::jfr::kind::Kind;
 use crate::jfr::labels_snapshot::{Context, LabelsSnapshot};
 use crate::jfr::metadata::Map;
@@ -33,6 +34,7 @@ pub(crate) struct Profiles<'a> {
     labels: &'a LabelsSnapshot,
     limits: DecodeLimits,
     pub(crate) settings: Settings,
+    pub(crate) jvm: JvmFacts,
     /// The summed values of the current chunk's events, keyed by event category, stack trace id and sample attributes.
     chunk: HashMap<(EventCategory, i64, Context), [i64; 2], foldhash::fast::RandomState>,
     /// The endpoints of the current chunk's requests, as ids of pooled strings, by the ids of their first spans.
@@ -62,6 +64,7 @@ impl<'a> Profiles<'a> {
             labels,
             limits,
             settings: Settings::default(),
+            jvm: JvmFacts::default(),
             chunk,
             endpoints: HashMap::new(),
             present: PresentCategories::default(),
@@ -225,8 +228,10 @@ impl<'a> Profiles<'a> {
         let source = self.source;
         let writers = std::mem::take(&mut self.writers);
         let event = self.settings.event();
-        let more: &[(&str, &str)] = &[(label_name::JFR_EVENT, event)];
-        let more = if event.is_empty() { &[] } else { more };
+        // Uploaded files are often runs of a benchmark, which are not restarts.
+        let facts = if source.is_from_agent() { self.jvm.take_labels() } else { Vec::new() };
+        let mut more: Vec<_> = facts.iter().map(|(name, value)| (*name, value.as_str())).collect();
+        more.extend((!event.is_empty()).then_some((label_name::JFR_EVENT, event)));
         let finish = |kind: Kind, tables: ProfileTablesBuilder, period| -> Result<IncomingSeries, FormatError> {
             let naming = kind.naming(event);
             let owned = |(kind, unit): (&str, &str)| (kind.to_owned(), unit.to_owned());
@@ -238,7 +243,7 @@ impl<'a> Profiles<'a> {
                 duration_nanos,
                 has_mapping: true,
             })?;
-            Ok(source.series_from_tables(&source.app.app, naming.name, more, tables))
+            Ok(source.series_from_tables(&source.app.app, naming.name, &more, tables))
         };
         let idle = self.settings.enabled().filter(|kind| !writers.contains_key(kind));
         for kind in idle.take(IDLE_MAX - self.idle.len()) {

@@ -67,6 +67,31 @@ fn equal_samples_of_two_recordings_are_no_retry() {
 }
 
 #[test]
+fn an_agent_reports_the_start_of_its_jvm_and_a_heap_that_its_last_collection_left_full() {
+    let find = |spy: &str, summaries: &[(i64, bool, i64)]| {
+        let mut chunk = Chunk::default().samples(1, "STATE_RUNNABLE");
+        chunk = chunk.event("jdk.JVMInformation", 1, &[("jvmStartTime", Value::Long(1234))]);
+        for (ticks, is_after, used) in summaries {
+            let fields = [
+                ("startTime", Value::Long(*ticks)),
+                ("when", Value::IsAfterCollection(*is_after)),
+                ("heapSpace", Value::Space(1000)),
+                ("heapUsed", Value::Long(*used)),
+            ];
+            chunk = chunk.event("jdk.GCHeapSummary", 1, &fields);
+        }
+        let source = IngestQueryParams { spy: spy.to_owned(), ..source("a") };
+        let series = series(&chunk.bytes(), None, &source, limits()).unwrap();
+        ["__run__", "__full_heap__"].map(|name| series[0].label(name).to_owned())
+    };
+    assert_eq!(find("javaspy", &[]), ["1234", ""]);
+    assert_eq!(find("javaspy", &[(2, true, 950), (1, true, 500)]), ["1234", "true"]);
+    assert_eq!(find("javaspy", &[(2, true, 500), (1, true, 950)]), ["1234", ""], "a later collection has made room");
+    assert_eq!(find("javaspy", &[(1, true, 500), (2, false, 990)]), ["1234", ""], "full of garbage");
+    assert_eq!(find("unknown", &[(1, true, 950)]), ["", ""], "an upload");
+}
+
+#[test]
 fn a_stack_that_was_cut_off_says_so() {
     for is_truncated in [false, true] {
         let mut chunk = Chunk::default().samples(1, "STATE_RUNNABLE");

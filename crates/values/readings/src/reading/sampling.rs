@@ -7,14 +7,14 @@ use super::{ProcessPushHistory, QueryResultCaveat};
 
 /// Returns the lowest fraction of profiles that a sampling rule kept, or 1 if no rule applied.
 ///
-/// The key of each group starts with the values of the group-by labels, and `labels` is their number. A JSON annotation with the kept
-/// fraction can follow. This function removes the annotation from each key.
+/// The key of each group starts with the values of the group-by labels, and `labels` is their number. Hidden labels can follow, among
+/// them a JSON annotation with the kept fraction. This function removes them from each key.
 pub(super) fn take_kept_share(groups: &mut Vec<GroupTotals>, labels: usize) -> f64 {
     let mut lowest = 1.0_f64;
     for sums in groups.iter_mut().filter(|sums| sums.group.len() > labels) {
         lowest = sums.group.drain(labels..).flatten().filter_map(|text| probability(&text)).fold(lowest, f64::min);
     }
-    // Removing the annotations can leave groups with equal keys, if the sampling probability changed over time. Merge those groups.
+    // Removing the annotations can leave groups with equal keys, after a restart or a change of the probability. Merge those groups.
     groups.dedup_by(|next, sums| {
         let is_same = next.group == sums.group;
         if is_same {
