@@ -28,6 +28,7 @@ KINDS = {
     "block": ("block", "delay", "nanoseconds", "contentions", "count", PROFILE_SECONDS * 10**9),
     "mutex": ("mutex", "delay", "nanoseconds", "contentions", "count", PROFILE_SECONDS * 10**9),
     "alloc": ("memory", "alloc_space", "bytes", "space", "bytes", PROFILE_SECONDS),
+    "goroutines": ("goroutine", "goroutine", "count", "goroutine", "count", 1),
     "memory": ("memory", "inuse_space", "bytes", "space", "bytes", 1),
 }
 

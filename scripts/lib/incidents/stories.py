@@ -85,6 +85,23 @@ def deadlock(at: Moment) -> Activity:
     return activity.add("java/lang/Thread.run;com/acme/Accounts.transfer;ObjectMonitor::enter", 0.02 + stuck, "wall")
 
 
+def use_tomcat(idle: float, logging: float) -> Activity:
+    """The access log is written outside of the servlet, so its stacks have neither own code nor a known entry."""
+    worker = "java/lang/Thread.run;org/apache/tomcat/util/threads/ThreadPoolExecutor.runWorker;"
+    serve = "org/apache/coyote/http11/Http11Processor.service;org/apache/catalina/connector/CoyoteAdapter.service;"
+    activity = Activity(0.3).add("java/lang/Thread.run;com/acme/Cache.sweep;java/lang/Thread.sleep", 1, "wall")
+    activity.add(worker + "org/apache/tomcat/util/threads/TaskQueue.take;jdk/internal/misc/Unsafe.park", idle, "wall")
+    return activity.add(worker + serve + "org/apache/catalina/valves/AccessLogValve.log;ObjectMonitor::enter", logging, "wall")
+
+
+def queue_goroutines(requests: float) -> Activity:
+    """Each waiting request has three helpers for its two connections."""
+    activity = Activity(0.3).add("main.main;runtime.gopark", 20, "goroutines")
+    for helper in ["connReader).backgroundRead", "persistConn).readLoop", "persistConn).writeLoop"]:
+        activity.add(f"net/http.(*{helper};runtime.gopark", requests, "goroutines")
+    return activity.add(SERVE + "main.fetchPrice;net/http.(*Client).Do;runtime.gopark", requests, "goroutines")
+
+
 def make_garbage(at: Moment) -> Activity:
     activity = Activity(0.5).add(COLLECTOR, 0.03 + 0.6 * has_begun(at))
     activity.add(SERVE + "main.listOrders;encoding/json.Marshal", 20 * MIB, "alloc").add(SERVE + "main.checkout;main.price", 10 * MIB, "alloc")
@@ -170,6 +187,7 @@ HEALTHY = [
     Story("waits-follow-traffic", lambda at: serve_with_pool(0.3 + 0.45 * at.is_in_last(20), lambda _: 0.2 + 0.3 * at.is_in_last(20))),
     Story("idle-workers", lose_traffic),
     Story("more-idle-threads", lambda at: serve_with_pool(0.3, lambda _: 0.1).add("net/http.(*persistConn).writeLoop", 2 + 20 * has_begun(at), "block")),
+    Story("grown-pool", lambda at: use_tomcat(200 if at.is_in_last(10) else 10, 0.01)),
     Story("heap-saws", lambda at: saw(at, 2 + 10 * at.chance), pods=3),
     Story("heap-saws-slowly", lambda at: saw(at, 15 + 20 * at.chance)),
     Story("cache-fills", lambda at: fill_cache(at.minute + 55), pods=1, minutes=55),
@@ -214,11 +232,14 @@ FAULTS = [
     Story("deadlock", deadlock, fault("waiting", "on pod-1", "Accounts.transfer"), pods=3, minutes=200),
     Story("pool", lambda at: serve_with_pool(0.3, lambda _: 0.01 + 2 * has_begun(at)), fault("waiting", "QueryContext", "called by", "main.checkout")),
     Story("pile-up", lambda at: serve_with_pool(0.3, lambda _: 0.01 + 20 * has_begun(at)), fault("waiting", "QueryContext", harm="pile_up")),
+    Story("stuck-log", lambda at: use_tomcat(0, 200) if has_begun(at) else use_tomcat(10, 0.01), fault("waiting", "AccessLogValve", harm="pile_up")),
+    Story("few-goroutines", lambda at: queue_goroutines(25 * has_begun(at)), fault("rise", "main.fetchPrice", harm="pile_up")),
     Story("held-pool", hold_pool, fault("waiting", "main.search", "Other requests wait")),
     Story("first-wait", lambda at: serve_with_pool(0.3, lambda index: 2 * (index == 1 and has_begun(at))), fault("waiting", "main.checkout", "QueryContext")),
     Story("first-lock", lambda at: contend(at) if has_begun(at) else Activity(0.3), fault("waiting", "main.re(serve|lease)")),
     Story("wait-among-idle", lambda at: serve_with_pool(0.3, lambda _: 0.01 + 0.5 * has_begun(at)).add(WORKER, 100, "block"), fault("waiting", "QueryContext")),
     Story("young-leak", lambda at: hold(140 + 40 * max(0, at.minute + 16)), fault("growth", "main.remember", harm="exhaustion")),
+    Story("fast-leak", lambda at: hold(100 * max(0, at.minute + 5)), fault("rise", "main.remember", harm="exhaustion")),
     Story("leak", lambda at: hold(5 * (at.minute + 100) * (at.pod == 1)), fault("growth", "on pod-1", "main.remember", harm="exhaustion"), pods=3),
     Story("slow-leak", lambda at: hold(400 + 3 * max(0, at.minute + 70)), fault("growth", "main.remember", harm=None), minutes=200),
     Story("replaced-pods", leak_until_replaced, fault("growth", "main.remember", harm=None), earlier_days=1, minutes=200),

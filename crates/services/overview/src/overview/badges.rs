@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_detection::finding::TroubleKind;
+use flamelake_detection::finding::{FindingState, TroubleKind};
 use flamelake_detection::incident::RECENT;
 use flamelake_detection::overview::BadgeList;
 use flamelake_detection::overview::suspects::{FleetSamples, ProbeKind, SampleTime, Suspect, list_sample_times};
@@ -14,7 +14,9 @@ use flamelake_query_frontend::selection::{join_first_names, missing_data_notes};
 use flamelake_query_model::query::{Query, Selection, kind};
 use flamelake_readings::kind::EquivalentProfileTypes;
 use flamelake_readings::reading::QueryResultCaveat;
-use flamelake_readings::topic::{OWN_CODE_IN_HANDLERS_FILTER, group_types_for_overview, includes_idle_thread_time};
+use flamelake_readings::topic::{
+    OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, group_types_for_overview, includes_idle_thread_time,
+};
 use flamelake_rpc::large_answers::run_blocking;
 use futures::future::try_join_all;
 
@@ -115,6 +117,8 @@ fn classify(probe: &Probe<'_>) -> ProbeKind {
         ProbeKind::CpuTime
     } else if probe.stacks == "own" {
         ProbeKind::OwnWaits
+    } else if ProfileCategory::from_profile_types(&probe.kind) == ProfileCategory::Goroutines {
+        ProbeKind::Goroutines
     } else {
         ProbeKind::Other
     }
@@ -208,7 +212,9 @@ impl<'a> BadgeSearch<'a> {
             return Ok((None, found.to_note()));
         }
         // The overview also goes on without findings that cannot be read, and says so.
-        let known = self.findings.read_service(&self.request.tenants, &suspect.service).await.unwrap_or_default();
+        let read = self.findings.read_service(&self.request.tenants, &suspect.service, selection.range);
+        let mut known = read.await.unwrap_or_default();
+        known.findings.retain(|finding| finding.state == FindingState::Open);
         // Another kind can explain a fault, or show its cause. The server's own gaps can explain restarts.
         let has_restarts = found.verdicts.iter().any(|verdict| verdict.trouble_kind() == TroubleKind::Restarts);
         let has_fault = found.verdicts.iter().any(|verdict| verdict.kind().is_fault());

@@ -1,5 +1,6 @@
 //! Turns a verdict into a lead, which links to the comparison that shows it (docs/design/overview.md#leads).
 
+use flamelake_detection::incident::cause::Cause;
 use flamelake_detection::incident::verdict::{Symptom, Verdict};
 use flamelake_detection::overview::Lead;
 use flamelake_model::StatusError;
@@ -34,12 +35,21 @@ impl<'a, 'b> Evidence<'a, 'b> {
     /// Reads the costliest line of the cause, if that is own code.
     pub(super) async fn read_place(&self) -> Result<Option<SourceFileLine>, StatusError> {
         let cause = &self.verdict.cause;
-        let Some(sides) = self.sides.as_ref().filter(|_| cause.is_own && cause.place.is_none()) else {
-            return Ok(cause.place.clone());
-        };
-        let functions = Box::pin(sides.candidate.measure(None)).await?.functions;
-        Ok(functions.into_iter().find(|it| it.function == cause.function).and_then(|it| it.place))
+        let Some(sides) = &self.sides else { return Ok(cause.place.clone()) };
+        read_place_of(cause, &sides.candidate).await
     }
+}
+
+/// Reads the costliest line of a cause in some `profiles`, if it is own code.
+pub(super) async fn read_place_of(
+    cause: &Cause,
+    profiles: &KindProfiles<'_>,
+) -> Result<Option<SourceFileLine>, StatusError> {
+    if !cause.is_own || cause.place.is_some() {
+        return Ok(cause.place.clone());
+    }
+    let functions = Box::pin(profiles.measure(None)).await?.functions;
+    Ok(functions.into_iter().find(|it| it.function == cause.function).and_then(|it| it.place))
 }
 
 /// Reads the line of a verdict and how far it reaches, and returns its lead. `kinds` are the service's kinds of measurement.
@@ -71,16 +81,29 @@ pub(super) async fn write_lead(kinds: &[KindProfiles<'_>], verdict: &Verdict) ->
 }
 
 /// Returns the profiles with the stack filter under which a comparison shows the cause.
-fn choose_stacks<'a>(kind: &KindProfiles<'a>, verdict: &Verdict) -> KindProfiles<'a> {
-    let cause = &verdict.cause;
-    let profiles = match verdict.measure.category {
+pub(super) fn show_cause<'a>(
+    kind: &KindProfiles<'a>,
+    category: ProfileCategory,
+    cause: &Cause,
+    is_queue: bool,
+) -> KindProfiles<'a> {
+    match category {
         // The filters do not know that an installed package is the own code.
         _ if cause.place.is_some() => kind.clone(),
         ProfileCategory::Waiting if cause.is_own || !cause.callers.is_empty() => kind.with_stacks("focus=origin:own"),
+        // Without own code, a comparison would blame the loop of a pool that has grown with its queue.
+        ProfileCategory::Waiting if is_queue => {
+            kind.with_term(&format_filter_term("show_from", &format!("name:{}", cause.function)))
+        }
         // A comparison of snapshots does not trace a library's growth to its caller, so the filter does that.
         ProfileCategory::Memory | ProfileCategory::Goroutines if cause.is_own => kind.with_stacks("own"),
         _ => kind.clone(),
-    };
+    }
+}
+
+/// Like [`show_cause`], without the usual jobs.
+fn choose_stacks<'a>(kind: &KindProfiles<'a>, verdict: &Verdict) -> KindProfiles<'a> {
+    let profiles = show_cause(kind, verdict.measure.category, &verdict.cause, verdict.harm.is_some());
     let ignore = |job: &String| format_filter_term("ignore", &format!("name:{job}"));
     verdict.usual_jobs.iter().fold(profiles, |profiles, job| profiles.with_term(&ignore(job)))
 }

@@ -1,13 +1,13 @@
 //! The control: a rise is a fault only if it clearly exceeds the growth of the work.
 
 use flamelake_frame_kinds::frame_kind::FrameKind;
-use flamelake_frame_names::code_origin::CodeOrigin;
 use flamelake_readings::topic::ProfileCategory;
 
 use super::cause::{Cause, Chain};
 use super::grid::{Grid, Pod};
 use super::harm::HarmSigns;
 use super::minutes::{highest, is_most, list_known, lowest};
+use super::queue::Threads;
 use super::rise::{Reference, Rise};
 use super::stacks::{CallTree, FunctionId, PodIntervalStacks, Sides};
 use super::suspicion::{History, RisenFunction, Suspicion};
@@ -37,8 +37,12 @@ pub fn judge(
         tree: &tree,
         work: Work::measure(history, main, suspicion, &votes),
     };
-    // A new idle thread is not a wait, and a runtime that warms up is not a fault.
-    if (trial.is_wait() || trial.is_young()) && stacks.iter().any(|interval| !interval.own.is_empty()) {
+    let threads = Threads::new(&trial.grid.measure, &tree, &sides, &trial.work);
+    let mut queue = threads.as_ref().and_then(|threads| threads.find_queue(suspicion, trial.work.allowance()));
+    if let Some(threads) = threads.filter(|threads| queue.is_some() || !trial.is_wait() && threads.explain_helpers()) {
+        sides = threads.drop_helpers();
+    } else if (trial.is_wait() || trial.is_young()) && stacks.iter().any(|interval| !interval.own.is_empty()) {
+        // A new idle thread is not a wait, and a runtime that warms up is not a fault.
         sides = tree.keep_stacks(&sides, |function| tree.is_own(function));
     }
     let jobs = trial.list_usual_jobs(&sides);
@@ -46,11 +50,11 @@ pub fn judge(
 
     let mut verdicts = Vec::new();
     for round in 0..CAUSES_MAX {
-        let Some((function, verdict)) = Round::new(&trial, &sides).find_cause() else { break };
-        let queue = verdict.as_ref().and_then(|it| tree.by_name.get(it.cause.queue.as_ref()?).copied());
+        let Some((function, verdict)) = Round::new(&trial, &sides).find_cause(queue.take()) else { break };
+        let waiting = verdict.as_ref().and_then(|it| tree.by_name.get(it.cause.queue.as_ref()?).copied());
         // What else has grown outside the own code is usually an effect of the first cause.
         verdicts.extend(verdict.filter(|verdict| round == 0 || verdict.cause.is_own));
-        sides = tree.drop_stacks(&sides, |other| other == function || Some(other) == queue);
+        sides = tree.drop_stacks(&sides, |other| other == function || Some(other) == waiting);
     }
     if verdicts.is_empty() {
         verdicts.extend(trial.describe_higher_total(&votes));
@@ -86,18 +90,22 @@ impl<'a> Round<'a> {
         Self { trial, sides, before: trial.tree.add_up(&sides.before), now: trial.tree.add_up(&sides.now) }
     }
 
-    /// Returns the function that the largest excess is named after, and its verdict if it deserves one.
-    fn find_cause(&self) -> Option<(FunctionId, Option<Verdict>)> {
+    /// Returns the function that the largest excess is named after, and its verdict if it deserves one. A `queue` comes before
+    /// any other excess.
+    fn find_cause(&self, queue: Option<(FunctionId, &'a RisenFunction)>) -> Option<(FunctionId, Option<Verdict>)> {
         let Trial { tree, work, .. } = self.trial;
-        let (culprit, risen) = self.find_culprit().filter(|_| !self.has_only_moved())?;
+        let (culprit, risen) = queue.or_else(|| self.find_culprit().filter(|_| !self.has_only_moved()))?;
         let of_culprit = tree.keep_stacks(self.sides, |function| function == culprit);
         let chain = Chain::follow(tree, &of_culprit.subtract(work.allowance()));
-        // An excess that is spread over all code may be more work, unless the work is known.
-        let (function, cause) = chain.name_cause().filter(|_| self.trial.is_work_known() || chain.has_hot_spot())?;
+        let signs = HarmSigns::new(self.trial.pod, risen.rise.onset, queue.is_some());
+        // An excess that is spread over all code may be more work, unless the work is known, or memory or threads pile up.
+        let piles_up = self.trial.grid.is_state && signs.keeps_climbing();
+        let is_clear = self.trial.is_work_known() || chain.has_hot_spot() || piles_up || queue.is_some();
+        let (function, cause) = chain.name_cause().filter(|_| is_clear)?;
 
         let (symptom, function, cause) = match self.find_busier_handler(&chain, &risen.rise) {
             Some(handler) => (Symptom::BusierHandler, handler, Cause::from_own_function(tree.name(handler))),
-            None if self.is_idle_thread(&chain, function) => return Some((function, None)),
+            None if queue.is_none() && self.is_idle_thread(&chain, function) => return Some((function, None)),
             None if self.trial.is_warming_up(risen) => (Symptom::WarmUp, function, cause),
             None if risen.rise.reference == Reference::Climb => (Symptom::Climb, function, cause),
             None => match self.trial.is_wait().then(|| chain.find_holder(&of_culprit, work.allowance())).flatten() {
@@ -114,12 +122,8 @@ impl<'a> Round<'a> {
         if let Some(costs) = grid.list_highest_costs(&cause.function).or_else(|| grid.list_highest_costs(&risen.name)) {
             verdict.chart = grid.draw(&costs, risen.rise.onset);
         }
+        let cause = tree.add_path(cause, self.sides);
         let verdict = Verdict { cause, before: self.before[function], now: self.now[function], ..verdict };
-        let signs = HarmSigns {
-            costs: of_culprit.add_up(),
-            is_in_requests: self.is_in_requests(&chain) || self.seems_in_requests(&chain),
-            age_at_onset: risen.rise.onset.saturating_sub(self.trial.pod.life().start),
-        };
         Some((function, Some(Verdict { harm: signs.find_harm(&verdict), ..verdict })))
     }
 
@@ -166,14 +170,6 @@ impl<'a> Round<'a> {
 
     fn is_in_requests(&self, chain: &Chain<'_>) -> bool {
         chain.functions.iter().any(|function| FrameKind::RequestEntry.includes(self.trial.tree.name(*function)))
-    }
-
-    /// Without a known server, requests wait where own code calls a library, such as a pool or a client, or where the pod does less work.
-    fn seems_in_requests(&self, chain: &Chain<'_>) -> bool {
-        let Trial { tree, work, .. } = self.trial;
-        let is_library = |function: &FunctionId| tree.functions[*function].origin == CodeOrigin::Library;
-        let calls_library = !chain.callers.is_empty() && chain.callees.iter().any(is_library);
-        !work.has_known_server() && (calls_library || work.has_fallen())
     }
 
     /// Whether a thread only waits for work, as an acceptor or a worker of a pool does. Such a wait is outside of requests, and is not new.
@@ -278,9 +274,11 @@ impl Trial<'_> {
             Reference::Peers => Baseline::Peers,
             _ => Baseline::Past,
         };
-        let running = self.grid.pods.values().filter(|pod| pod.is_judged()).count();
+        let location = &now.pod.location;
+        let running = self.grid.pods.iter().filter(|(id, pod)| id.location == *location && pod.is_judged()).count();
         let names = pods.iter().map(|pod| pod.name.clone()).filter(|name| !name.is_empty());
         Verdict {
+            extent: self.grid.to_extent(location, pods.len()),
             pods: if is_most(pods.len(), running) { Vec::new() } else { names.collect() },
             is_of_several: pods.len() > 1,
             is_onset_known: rise.onset > self.grid.find_first_minute(),

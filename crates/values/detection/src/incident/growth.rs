@@ -21,7 +21,8 @@ impl FunctionHistory<'_> {
     /// Tests the snapshots of one pod: for a climb, or else for a rise.
     pub(super) fn find_growth(&self, pod: &Pod, costs: &[Option<f64>]) -> Option<Rise> {
         let climb = self.find_climb(pod, costs).filter(|climb| !self.is_usual_climb(pod, climb));
-        climb.or_else(|| self.find_rise(pod, costs).filter(|rise| !has_filled(pod, costs, rise)))
+        let is_news = |rise: &Rise| self.may_be_queue(rise) || !has_filled(pod, costs, rise);
+        climb.or_else(|| self.find_rise(pod, costs).filter(is_news))
     }
 
     /// Finds a climb that goes on at the end of the pod's life.

@@ -7,6 +7,7 @@ use flamelake_comparison::judge::noise::quantile;
 
 use super::grid::{Grid, Pod, PodId};
 use super::minutes::{Minutes, is_daily, is_most, list_known, list_runs, lowest, median, median_with, smooth};
+use super::queue::{QUEUE_MIN, is_crowd};
 use super::{DAILY_SHIFT, HISTORY, MOST, RECENT, REPEATS, RISE, STEADY};
 use crate::peers::{find_odd_cost, find_usual_cost};
 
@@ -57,6 +58,8 @@ pub(super) struct FunctionHistory<'a> {
     /// For how many minutes a cost must have been high.
     lasting: usize,
     pub(super) least: f64,
+    /// Whether a queue is a rise too, which can be less than `least`.
+    counts_threads: bool,
 }
 
 impl<'a> FunctionHistory<'a> {
@@ -74,14 +77,15 @@ impl<'a> FunctionHistory<'a> {
         let find_typical = |minute: usize| median_with(&mut buffer, list_costs_in(&pods, minute));
         let typical = (0..today.count_minutes()).map(find_typical).collect();
         let peaks = days.iter().enumerate().filter_map(find_peak).collect();
-        Self { pods, typical, peaks, lasting, least: today.find_least_change() }
+        let counts_threads = today.measure.counts_threads();
+        Self { pods, typical, peaks, lasting, least: today.find_least_change(), counts_threads }
     }
 
     /// Tests the `costs` of one pod.
     pub(super) fn find_rise(&self, pod: &Pod, costs: &[Option<f64>]) -> Option<Rise> {
         let known = list_known(costs);
         let level = lowest(&known[known.len().checked_sub(self.lasting)?..]);
-        if level < self.least {
+        if level < self.least && !(self.counts_threads && level >= QUEUE_MIN) {
             return None;
         }
         let life = pod.working_life();
@@ -90,7 +94,12 @@ impl<'a> FunctionHistory<'a> {
         self.compare_with_past(&inherited, level)
             .or_else(|| self.compare_with_peers(costs, life, level))
             .or_else(|| self.compare_with_days(&inherited, level))
-            .filter(|rise| rise.excess() >= self.least)
+            .filter(|rise| rise.excess() >= self.least || self.may_be_queue(rise))
+    }
+
+    /// Whether the rise is large enough for a queue. Only the stacks show whether it is one.
+    pub(super) fn may_be_queue(&self, rise: &Rise) -> bool {
+        self.counts_threads && is_crowd(rise.usual, rise.level)
     }
 
     /// Whether a rise recurs in the service. This is false for a climb, because the search for climbs already skips the usual ones.

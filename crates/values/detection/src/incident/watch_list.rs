@@ -7,6 +7,7 @@ use flamelake_readings::function_table::FunctionCostTable;
 
 use super::grid::Grid;
 use super::minutes::{list_known, lowest};
+use super::queue::QUEUE_MIN;
 use super::{HISTORY, RECENT};
 
 /// A grid has at most this many values, unless one function alone has more. That is 27 functions for 100 pods.
@@ -20,12 +21,17 @@ pub struct WatchList {
 }
 
 impl Grid {
+    /// Lowers the `least` cost that is worth watching to the size of a queue.
+    fn include_queues(&self, least: f64) -> f64 {
+        if self.measure.counts_threads() { least.min(QUEUE_MIN) } else { least }
+    }
+
     /// Returns the time with the last `minutes` that have profiles. `None` if no running pod costs enough for an incident.
     pub fn find_recent_time(&self, minutes: usize) -> Option<TimeRange> {
         let running = self.pods.values().filter(|pod| pod.is_judged());
         let ends = running.filter_map(|pod| {
             let end = pod.working_life().end;
-            (pod.totals[end.checked_sub(1)?]? >= self.find_least_change()).then_some(end)
+            (pod.totals[end.checked_sub(1)?]? >= self.include_queues(self.find_least_change())).then_some(end)
         });
         Some(self.to_span(ends.min()?.saturating_sub(minutes)..self.count_minutes()))
     }
@@ -40,8 +46,13 @@ impl WatchList {
         let highest = list_known(&grid.add_up_pods()).into_iter().rev().take(minutes).fold(0.0, f64::max);
         let total = highest * minutes as f64 / RECENT as f64;
         let of_pods: Vec<_> = grid.pods.values().map(|pod| lowest(&list_known(&pod.totals))).collect();
-        let least = grid.find_least_excess(lowest(&of_pods), 1.0);
-        let large = recent.list_total_shares().filter(|(_, share)| share * total >= least);
+        let least = grid.include_queues(grid.find_least_excess(lowest(&of_pods), 1.0));
+        Self::from_least_share(grid, recent, least / total)
+    }
+
+    /// Lists the functions that have at least the share `least` of the `recent` samples.
+    pub(super) fn from_least_share(grid: &Grid, recent: &FunctionCostTable, least: f64) -> Self {
+        let large = recent.list_total_shares().filter(|(_, share)| *share >= least);
         Self {
             shares: large.map(|(function, share)| (function.to_owned(), share)).collect(),
             length_max: (VALUES_MAX / HISTORY / grid.count_pods().max(1)).max(1),

@@ -1,6 +1,7 @@
 //! Measures by which factor the work has grown, in a pod and in one handler.
 
 use flamelake_frame_kinds::frame_kind::FrameKind;
+use flamelake_readings::topic::ProfileCategory;
 
 use super::minutes::median;
 use super::rise::Reference;
@@ -84,6 +85,13 @@ impl<'a> Work<'a> {
     pub(super) fn runs_more(&self, function: &str) -> bool {
         let growth = self.main.measure_growth(self.suspicion, Some(function));
         !self.is_measured_here && growth.is_some_and(|growth| growth >= RISE * self.allowance())
+    }
+
+    /// Returns how many more cores the pod uses than its baseline did. It is 0 if the service does not send CPU time.
+    pub(super) fn measure_added_cores(&self) -> f64 {
+        let is_cpu_time = self.main.today.measure.category == ProfileCategory::Cpu;
+        let costs = self.main.measure_costs(self.suspicion, None).filter(|_| is_cpu_time);
+        costs.map_or(0.0, |[before, now]| now - before)
     }
 
     pub(super) fn has_grown(&self) -> bool {

@@ -9,6 +9,7 @@ use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS, TimeRange};
 use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod};
 
 use crate::incident::minutes::median;
+use crate::incident::queue::QUEUE_MIN;
 use crate::incident::{FALL, HISTORY, MOST, NOTABLE, RECENT, find_least_change};
 use crate::peers::{find_odd_cost, find_usual_cost};
 
@@ -39,6 +40,8 @@ pub enum ProbeKind {
     CpuTime,
     /// Waiting in own code, which can include idle workers.
     OwnWaits,
+    /// Goroutines, of which a few more can be a queue.
+    Goroutines,
     /// Anything else.
     Other,
 }
@@ -94,7 +97,7 @@ impl FleetSamples {
         }
         let unit = if self.probes[probe] == ProbeKind::CpuTime { "cores" } else { &reading.value_unit };
         let samples = self.services.entry(service).or_default().0.entry(probe).or_default();
-        samples.least = find_least_change(unit);
+        samples.least = if self.probes[probe] == ProbeKind::Goroutines { QUEUE_MIN } else { find_least_change(unit) };
         samples.is_state = reading.measure == AggregationMethod::Average;
         match time {
             SampleTime::Now => {
@@ -184,7 +187,7 @@ impl ProbeSamples {
             }
             // A thread that always waits has a constant total, even if it now waits in another function.
             ProbeKind::OwnWaits => self.pods.iter().any(|pod| *pod >= MOST),
-            ProbeKind::Other => false,
+            ProbeKind::Goroutines | ProbeKind::Other => false,
         };
         of_service.max(self.measure_costliest_pod()).max(f64::from(is_unclear))
     }

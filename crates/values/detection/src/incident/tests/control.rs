@@ -31,14 +31,20 @@ fn to_interval_stacks(stacks: Stacks, total: f64) -> PodIntervalStacks {
     for (stack, cost) in &stacks {
         read.tree.add(stack.split(';'), (1e6 * cost) as i64);
     }
-    (read.own, read.libraries) = read.tree.names().map(str::to_owned).partition(|name| name.starts_with("main."));
+    let outside_runtime = read.tree.names().filter(|name| !name.starts_with("runtime.")).map(str::to_owned);
+    (read.own, read.libraries) = outside_runtime.partition(|name| name.starts_with("main."));
     read
 }
 
 fn draw_history(category: ProfileCategory, stacks: &dyn Fn(f64) -> Stacks) -> History {
     let minutes: Vec<_> = (0..HISTORY).map(|minute| stacks(minute as f64 - HISTORY as f64)).collect();
     let mut today = draw_grid(category, |minute| stacks(minute).iter().map(|(_, cost)| cost).sum());
-    today.measure.unit = if category == ProfileCategory::Cpu { "cores" } else { "seconds/s" }.to_owned();
+    today.measure.unit = match category {
+        ProfileCategory::Cpu => "cores",
+        ProfileCategory::Goroutines => "count",
+        _ => "seconds/s",
+    }
+    .to_owned();
     let functions = &mut today.pods.get_mut(&PodId::default()).unwrap().functions;
     functions.clear();
     for (minute, stacks) in minutes.iter().enumerate() {
@@ -175,6 +181,51 @@ fn only_many_more_waiting_requests_than_usual_are_a_pile_up() {
     assert_eq!(find(&in_request, 0.05, 3.0), None, "few");
     assert_eq!(find(&in_request, 10.0, 40.0), None, "a large pod");
     assert_eq!(find("main.startWorkers;library.park", 0.001, 30.0), None, "no requests");
+}
+
+/// Takes each stack with its threads before and in the last minutes, and returns the functions of the verdicts that have harm.
+fn find_queues(category: ProfileCategory, added_cores: f64, threads: &[(&str, f64, f64)]) -> Vec<String> {
+    let is_now = |minute: f64| minute >= -4.0;
+    let cpu = |minute| serve(1.0, &[("main.handler0;main.rank", if is_now(minute) { added_cores } else { 0.0 })]);
+    let stacks = |minute: f64| {
+        let count = |before: f64, now: f64| if is_now(minute) { now } else { before };
+        threads.iter().map(|(stack, before, now)| ((*stack).to_owned(), count(*before, *now))).collect()
+    };
+    let verdicts = find_verdicts_beside(cpu, category, stacks).into_iter();
+    verdicts.filter(|it| it.harm == Some(Harm::PileUp)).map(|it| it.cause.function).collect()
+}
+
+#[test]
+fn threads_that_leave_their_pool_for_one_stack_are_a_queue_in_any_code() {
+    let find = |added_cores: f64, idle: [f64; 2], logging: [f64; 2]| {
+        let threads = [
+            ("runtime.thread;pool.run;pool.take;runtime.park", idle[0], idle[1]),
+            ("runtime.thread;pool.run;server.serve;server.finish;log.write;runtime.park", logging[0], logging[1]),
+            ("runtime.thread;main.tick;runtime.park", 30.0, 29.0),
+        ];
+        find_queues(ProfileCategory::Waiting, added_cores, &threads)
+    };
+    assert_eq!(find(0.0, [10.0, 0.0], [0.01, 200.0]), ["log.write"], "a pool that grows");
+    assert_eq!(find(0.0, [200.0, 175.0], [1.0, 26.0]), ["log.write"], "a pool of a fixed size");
+    assert_eq!(find(0.0, [10.0, 200.0], [0.01, 0.01]), [""; 0], "more idle threads");
+    assert_eq!(find(0.0, [0.1, 32.0], [32.0, 0.1]), [""; 0], "a backlog is done");
+    assert_eq!(find(2.0, [32.0, 0.0], [0.01, 32.0]), [""; 0], "a parallel job");
+}
+
+#[test]
+fn a_few_goroutines_are_a_queue_and_their_helpers_are_not() {
+    let waiting = format!("runtime.serve;{SERVE};store.write;runtime.gopark");
+    let find = |requests: f64, helpers: f64| {
+        let threads = [
+            (waiting.as_str(), 0.1, requests),
+            ("runtime.connect;client.readLoop;runtime.gopark", 0.1, helpers),
+            ("main.main;runtime.gopark", 1.0, 1.0),
+        ];
+        find_queues(ProfileCategory::Goroutines, 0.0, &threads)
+    };
+    assert_eq!(find(15.0, 0.1), ["store.write"]);
+    assert_eq!(find(100.0, 300.0), ["store.write"]);
+    assert_eq!(find(0.1, 300.0), [""; 0]);
 }
 
 #[test]
