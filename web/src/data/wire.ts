@@ -37,21 +37,18 @@ export interface components {
             /** @description Limits the result to this tenant. For usage, it can also be a pattern, whose tenants are added up. */
             tenant?: string | null;
         };
-        /** @description What the profiles show at present of the service that an alert is about. */
+        /** @description The response of `/api/v1/findings/explanation`: what has changed in the service that an alert is about. */
         AlertExplanation: {
-            /** @description The id of the finding that coincides with the alert. It can be empty. */
+            /** @description The id of the finding that has begun or grown with the alert. It can be empty. */
             finding: string;
+            /** @description The changes of the service. */
             ranking?: components["schemas"]["ChangeRanking"] | null;
-            tenant?: string;
             /** @description The service. Empty if the labels fit none. */
             service: string;
-            /** @description One sentence of plain text. */
+            /** @description The tenant of the service. It is set only if the request is for several tenants, or for a pattern. */
+            tenant?: string;
+            /** @description The first change as plain text, or why the ranking is empty. */
             text: string;
-        };
-        ChangeRanking: {
-            changes: { since_ms?: number | null; text?: string; to: components["schemas"]["Destination"] }[];
-            since_ms: number;
-            summary?: string;
         };
         /** @description What the webhooks of Alertmanager and Grafana post. Other fields are ignored. */
         AlertGroup: {
@@ -285,9 +282,40 @@ export interface components {
             same_work: components["schemas"]["SameWork"];
         };
         ChangeList: {
-            next_before?: number | null;
             /** @description The changes, newest first. */
             changes: components["schemas"]["AdminChange"][];
+            /**
+             * Format: uint64
+             * @description If older changes may exist, the value of `before` that lists them. A page of one tenant's changes can be empty and still have it.
+             */
+            next_before?: number | null;
+        };
+        /** @description The response of `/api/v1/overview/changes`. */
+        ChangeRanking: {
+            /** @description Up to three changes, the most telling first. */
+            changes: components["schemas"]["RankedChange"][];
+            /** @description The display names of the kinds of measurement that were compared. Without changes, nothing has changed in these. */
+            compared: string[];
+            /** @description The display names of the kinds of measurement that could not be compared. */
+            not_compared: string[];
+            /** @description Caveats, such as a query that has failed. */
+            notes: components["schemas"]["Note"][];
+            /** @description The value of `service_name`. */
+            service: string;
+            /**
+             * Format: int64
+             * @description When the trouble was noticed, as by an alert. The baseline is the hour before it.
+             */
+            since_ms: number;
+            /** @description A few sentences of plain text that say what was compared, and what the profiles do not show. */
+            summary?: string;
+            /** @description What the service's profiles do not show. */
+            unseen: components["schemas"]["Topic"][];
+            /**
+             * Format: int64
+             * @description The end of the last minute or two, which were compared with the baseline.
+             */
+            until_ms: number;
         };
         /** @description What the server has checked so far. It shows whether an empty list of findings means "no problems" or "not checked yet". */
         Checked: {
@@ -558,6 +586,8 @@ export interface components {
         CreatedToken: {
             /** Format: int64 */
             created_at_ms?: number;
+            /** @description Who created the token. It is absent for tokens in the file, and for those from before release 0.9.0. */
+            created_by?: string;
             /** Format: int64 */
             expires_at_ms?: number | null;
             name: string;
@@ -622,6 +652,8 @@ export interface components {
              * @description When the delete request was accepted, in Unix milliseconds.
              */
             requested_at_ms: number;
+            /** @description The token or the person that sent the request. It is absent on a server without tokens, and for requests from before release 0.9.0. */
+            requested_by?: string;
             /**
              * Format: int64
              * @description The time from which queries no longer return the deleted profiles, in Unix milliseconds.
@@ -699,6 +731,10 @@ export interface components {
         Dismissal: {
             /** @description The person or the token that asked for it. Empty if the server does not know them. */
             by: string;
+            /** @description The environment to which the dismissal of a service is limited, as the values of its labels joined by `/`. Empty: all environments. */
+            environment?: string;
+            /** @description Whether the dismissal of a finding covers all later episodes too, until it is undone. */
+            for_good?: boolean;
             /** @description The user's reason. It can be empty. */
             reason: string;
             /** @description The service, if the dismissal covers all its findings. */
@@ -712,11 +748,9 @@ export interface components {
             tenant?: string;
             /**
              * Format: int64
-             * @description When it ends, or `null` if it lasts until it is undone.
+             * @description When it ends. Without that time, the dismissal of a service lasts until it is undone, and that of a finding until the finding is over.
              */
             until_ms: number | null;
-            for_good?: boolean;
-            environment?: string;
         };
         /** @description A kind of request whose cost grew evenly in all its code. The cause can be more requests or slower code. */
         Doubt: {
@@ -836,8 +870,10 @@ export interface components {
         ExplanationParameters: {
             /** @description The labels of an alert, such as `namespace=shop,pod=cart-0`. */
             labels?: string;
+            /** @description When the alert fired. Default: now. */
+            since?: string;
         };
-        /** @description A problem that the server has found in the profiles of one service. */
+        /** @description One episode of a problem that the server has found in the profiles of a service. If the problem returns, that is a new finding. */
         Finding: {
             /**
              * Format: double
@@ -862,10 +898,14 @@ export interface components {
             cost_text: string;
             /** @description The dismissal that hides the finding. */
             dismissal?: components["schemas"]["Dismissal"] | null;
-            /** @description The last 20 times in which the trouble showed before it returned at `since_ms`, the oldest first. */
+            /** @description The times in which the trouble showed before `since_ms`, the oldest first. Only findings that release 0.8.0 has stored have them. */
             earlier_periods?: components["schemas"]["EndedPeriod"][];
             /** @description Why it ended, if that is known. */
             ending?: components["schemas"]["Ending"] | null;
+            /** @description The labels that say where the affected pods run, such as `namespace`. Empty if the finding is about the whole service. */
+            environment?: {
+                [key: string]: string;
+            };
             /** @description What has happened to the finding, the oldest event first. */
             events?: components["schemas"]["FindingEvent"][];
             /** @description The queries that show the problem. */
@@ -885,6 +925,8 @@ export interface components {
             is_onset_known: boolean;
             /** @description Whether this is the silence of one service in a tenant whose services have all fallen silent. The cause is then a common one. */
             is_part_of_stall?: boolean;
+            /** @description Identifies the problem within its tenant, so all its episodes have the same key. It consists of hexadecimal digits. */
+            key: string;
             /** @description The category of the finding. */
             kind: components["schemas"]["FindingKind"];
             /** @description Labels for routing alerts, such as `namespace`. Only labels that all affected processes share are included. */
@@ -898,8 +940,15 @@ export interface components {
             memory_bytes: number;
             /** @description The functions that are involved besides `function`. For a regression, they explain the rest of the growth. For advice, they call the wasteful code. For an incident, the cost is spent in them. */
             other_functions: string[];
+            /** @description For an incident, up to four frames: where the request entered, `function`, and where the cost is spent. It can be empty. */
+            path?: string[];
             /** @description The line of `function` to look at, if it is known. */
             place?: components["schemas"]["Place"] | null;
+            /**
+             * Format: uint
+             * @description For an incident or for restarts, the number of affected pods. 0 if it is not known.
+             */
+            pods: number;
             /** @description For an outlier, the name of the process. For an incident, the names of the affected pods, unless most pods are affected. */
             process: string;
             /** @description The ID of the profile type in which the problem was found. */
@@ -910,7 +959,7 @@ export interface components {
             replaces?: string[];
             /**
              * Format: int64
-             * @description When the trouble ended.
+             * @description When the profiles show the end of the trouble.
              */
             resolved_ms: number | null;
             /** @description For advice, the name of the rule that matched. */
@@ -935,9 +984,9 @@ export interface components {
             summary: string;
             /** @description The tenant of the finding. It is set only if the request is for several tenants, or for a pattern. */
             tenant?: string;
-            /** @description The name of the affected release, service or process: `checkout 1.42.0`, `sessions` or `search-3`. */
+            /** @description The name of the affected release, service or process: `checkout 1.42.0`, `sessions`, `web in production` or `search-3`. */
             title: string;
-            /** @description What is wrong. A service has one finding for each kind of trouble and cause. */
+            /** @description What is wrong. A service has one open finding for each environment, kind of trouble and function. */
             trouble: components["schemas"]["TroubleKind"];
             /** @description The unit of `amount`: `cores`, `seconds/s`, `bytes/s`, `bytes/h`, `goroutines/h` or `goroutines`. The hourly amounts of leaks are per process. So is the amount of an incident, which has the unit of its measurement. */
             unit: string;
@@ -950,8 +999,6 @@ export interface components {
             version: string;
             /** @description For advice, the details of the waste. */
             waste?: components["schemas"]["Waste"] | null;
-            path?: string[];
-            environment?: { [key: string]: string };
         };
         /** @description The values of a small chart. */
         FindingChart: {
@@ -1028,12 +1075,20 @@ export interface components {
             active_from?: string;
             /** @description Lists only findings whose trouble showed at this time or earlier. */
             active_until?: string;
-            /** @description How long a dismissal lasts, such as `2h`. Default: until it is undone. */
+            /** @description How long a dismissal lasts, such as `2h`. Default: until the finding is over, or for a service until it is undone. */
             duration?: string;
+            /** @description Limits the dismissal of a service to one environment: the value of an environment label such as `namespace`, or several joined by `/`. */
+            environment?: string;
+            /** @description If `true`, the dismissal of a finding covers all its later episodes, until it is undone. It excludes `duration`. */
+            for_good?: string;
             /** @description For a request to refresh the findings (the problems that the server detects by itself): the start of the time range to analyse. Default: a day before `until`. */
             from?: string;
             /** @description The id of a finding. A list then has only that finding, and those that are otherwise listed as one with it. */
             id?: string;
+            /** @description If `true`, a refresh also checks the last minute for incidents, even just after the server has started. In a cluster, that covers only the services of the querier that answers. */
+            incidents?: string;
+            /** @description The key of a finding. A list then has only the episodes of that problem. */
+            key?: string;
             /** @description Lists only findings of this kind: `incident`, `restarts`, `regression`, `leak`, `outlier` or `advice`. */
             kind?: string;
             /**
@@ -1431,10 +1486,10 @@ export interface components {
          */
         LeadKind: "spike" | "rise" | "growth" | "waiting" | "release" | "silence" | "restarts" | "fall" | "work" | "warm_up";
         Limit: {
-            /** @description If the source is `file`, the tenant name or the pattern of the line that sets the value. */
+            /** @description If the source is `file`, the tenant name or the pattern of the line that sets the value. If it is `plan`, the name of the plan. */
             line?: string | null;
             name: string;
-            /** @description Where the value comes from: `api`, `file` or `default`. */
+            /** @description Where the value comes from: `api`, `plan`, `file` or `default`. */
             source: string;
             value: string;
         };
@@ -1465,10 +1520,51 @@ export interface components {
             /** @description The cost of the line, including the functions that it calls and those that were inlined into it. */
             total: components["schemas"]["Amount"];
         };
+        /** @description One query of a client. Its line in the server logs has the same values. */
+        ListedQuery: {
+            /**
+             * Format: uint64
+             * @description The bytes that the finished steps have read from the files of blocks. Rows that were already in memory do not count.
+             */
+            bytes_read: number;
+            /** @description The name of the token or the person, and the client's address. */
+            caller: string;
+            /**
+             * Format: int64
+             * @description The start of the requested range. `null` if the request has none.
+             */
+            from_ms: number | null;
+            /** @description Identifies the query, to cancel it or to find its log line. */
+            id: string;
+            /** @description The kind of query, such as `SelectMergeStacktraces` or `render`. */
+            method: string;
+            /** @description The cluster member that has received the query. */
+            querier: string;
+            /** Format: uint64 */
+            queued_ms: number;
+            /**
+             * Format: uint64
+             * @description The profiles and samples that the finished steps of the query have added up.
+             */
+            rows_read: number;
+            /** Format: uint64 */
+            running_ms: number;
+            /** @description The profile type and the selector, or the PromQL expression, as the client wrote them. It is cut after 2,000 bytes. */
+            selector: string;
+            /** Format: int64 */
+            started_at_ms: number;
+            /** @description `queued`, `running`, or the outcome: `ok`, `abandoned`, `blocked`, `canceled`, or another error code. */
+            state: string;
+            /** @description Several tenants are separated by `|`. */
+            tenant: string;
+            /** Format: int64 */
+            until_ms: number | null;
+        };
         ListedToken: {
-            created_by?: string;
             /** Format: int64 */
             created_at_ms?: number;
+            /** @description Who created the token. It is absent for tokens in the file, and for those from before release 0.9.0. */
+            created_by?: string;
             /** Format: int64 */
             expires_at_ms?: number | null;
             /** @description The `token_id` of the token's audit lines. */
@@ -1587,6 +1683,20 @@ export interface components {
         };
         /** @description A time such as `now-1h` or `2026-11-22T15:00:00Z`, or a Unix timestamp. */
         Moment: number | string;
+        /** @description The progress of closing a month. */
+        MonthClosing: {
+            /**
+             * Format: int64
+             * @description When the month was closed, in Unix milliseconds. If it is absent, repeat the request.
+             */
+            closed_at_ms: number | null;
+            month: string;
+            /**
+             * Format: uint
+             * @description The number of tenants that still have to be counted.
+             */
+            tenants_left: number;
+        };
         /** @description A suggested query to try after an empty result. */
         NextStep: {
             /** @description The suggestion, as an instruction to the user. */
@@ -1612,7 +1722,7 @@ export interface components {
             compared: string;
             /** @description The costliest endpoints. */
             endpoints: components["schemas"]["LabelCosts"][];
-            /** @description The service's open findings: problems such as regressions and leaks that the background checks have detected. They do not depend on the requested range. */
+            /** @description The service's findings that have shown in the range, including those that are now resolved or dismissed. */
             findings: components["schemas"]["Finding"][];
             /**
              * Format: int64
@@ -1642,6 +1752,41 @@ export interface components {
              * @description The end of the range that was read.
              */
             until_ms: number;
+        };
+        /** @description A receiver that a tenant has set, without its URL. */
+        OwnReceiver: {
+            /**
+             * Format: int64
+             * @description When it was last set, in Unix milliseconds.
+             */
+            changed_at_ms: number;
+            /** @description The token or user that last set it. Empty if the server requires no tokens. */
+            changed_by: string;
+            /** @description `slack` or `alertmanager`. */
+            format: string;
+            /** @description The kinds of findings that it gets. Empty: those that the webhook gets. */
+            kinds: string[];
+            name: string;
+            /** @description Why it gets no findings, for example because its host is no longer allowed. Empty if it is in use. */
+            problem: string;
+        };
+        /** @description The receivers that a tenant has set for itself. */
+        OwnReceiverList: {
+            /** @description The hosts that a receiver's URL may have. Empty: the operator allows none. */
+            allowed_hosts: string[];
+            /** @description The values that a receiver's `kinds` may have. */
+            known_kinds: string[];
+            /** @description The receivers, sorted by name. */
+            receivers: components["schemas"]["OwnReceiver"][];
+        };
+        /** @description A receiver that a tenant sets for itself. */
+        OwnReceiverRequest: {
+            /** @description `slack` or `alertmanager`. Empty: `alertmanager` if the URL ends with `/api/v2/alerts`, and otherwise `slack`. */
+            format?: string;
+            /** @description The kinds of findings to send. `harm` stands for all findings with harm. Empty: those that the webhook gets. */
+            kinds?: string[];
+            /** @description The URL of a chat's webhook or of an Alertmanager. No response contains it. Empty: the receiver keeps its URL. */
+            url?: string;
         };
         /** @description The cost of one package. */
         PackageRow: {
@@ -1706,6 +1851,28 @@ export interface components {
              */
             value: number;
         };
+        /** @description A named set of limits, which applies to all tenants that have the plan. */
+        Plan: {
+            /** @description The values that the plan sets, by the names of the limits. */
+            limits: {
+                [key: string]: string;
+            };
+            name: string;
+            /**
+             * Format: uint
+             * @description The number of tenants that have the plan.
+             */
+            tenants: number;
+        };
+        PlanList: {
+            plans: components["schemas"]["Plan"][];
+        };
+        PlanPatch: {
+            /** @description The limits to change, keyed by their names in the configuration section `overrides`. `null` removes a limit. */
+            limits?: {
+                [key: string]: unknown;
+            };
+        };
         /** @description One alert of a team. */
         PostedAlert: {
             /** @description The name in `alertname`, and the labels that show the service. */
@@ -1744,6 +1911,82 @@ export interface components {
             /** @description If true, updating a tenant keeps the current value of each setting that the request body omits. Updating a token keeps its expiry time. */
             keep?: boolean;
         };
+        QueryList: {
+            /** @description The queries that are queued or running, the oldest first, and then the recently slow ones, the newest first. */
+            queries: components["schemas"]["ListedQuery"][];
+            /** @description The queriers whose queries are missing from the list, each with the reason. */
+            unanswered: string[];
+        };
+        QueryListParameters: {
+            /** @description Lists only the queries that read this tenant. */
+            tenant?: string | null;
+        };
+        /** @description How much of its `monthly_quota_bytes` a tenant has used. */
+        Quota: {
+            /** Format: uint64 */
+            limit_bytes: number;
+            /**
+             * Format: int64
+             * @description The end of the month, in Unix milliseconds.
+             */
+            resets_at_ms: number;
+            state: components["schemas"]["QuotaState"];
+            /** Format: uint64 */
+            used_bytes: number;
+        };
+        /**
+         * @description `warning` from 80 % of the quota on, and `exhausted` while pushes are refused.
+         * @enum {string}
+         */
+        QuotaState: "ok" | "warning" | "exhausted";
+        /** @description One difference between the last minutes and the baseline. */
+        RankedChange: {
+            /**
+             * Format: double
+             * @description The cost of `function` per pod in the baseline. For more work or a fall, it is the cost of all code.
+             */
+            before: number;
+            /** @description The frame of `path` that decides. */
+            function: string;
+            /** @description What has happened. */
+            kind: components["schemas"]["RankedChangeKind"];
+            /**
+             * Format: double
+             * @description The same cost in the last minutes.
+             */
+            now: number;
+            /** @description Up to four frames: where the request entered, `function`, and where the cost is spent. Empty if the change is not about code. */
+            path: string[];
+            /** @description The costliest line of `function`, if that is the service's own code. */
+            place?: components["schemas"]["Place"] | null;
+            /**
+             * Format: uint
+             * @description The number of these pods.
+             */
+            pod_count: number;
+            /** @description Up to three of the pods that have the change. Empty if it is about the whole service. */
+            pods: string[];
+            /**
+             * Format: int64
+             * @description The start of the minute in which it began, if that is known.
+             */
+            since_ms?: number | null;
+            /** @description The change in one line of plain text, without its time. */
+            text?: string;
+            /** @description The display name of the kind of measurement. */
+            title: string;
+            /** @description A reference to the profiles that show it. */
+            to: components["schemas"]["Destination"];
+            /** @description The unit of the costs, such as `cores`. */
+            unit: string;
+            /** @description For a deploy, the version of the new pods, if it is a new one. */
+            version?: string;
+        };
+        /**
+         * @description What has happened. `rise`: A call path costs more. `more_work`: Most code costs more, as with more traffic. `collector`: The garbage collector costs more. `fall`: The cost of all code has fallen. `silence`: The service or some pods no longer send profiles. `restart`: Processes have restarted. `interruption`: The profiles of some pods were interrupted. The processes may have restarted, or their pushes may have failed. `deploy`: New pods have replaced others.
+         * @enum {string}
+         */
+        RankedChangeKind: "rise" | "more_work" | "collector" | "fall" | "silence" | "restart" | "interruption" | "deploy";
         /** @description The rate, average or sum of all selected profiles, or of one group of them in a group-by query. */
         Reading: {
             /**
@@ -1886,24 +2129,6 @@ export interface components {
             rewritten_at_ms: number;
             /** Format: uint64 */
             samples: number;
-        };
-        OwnReceiver: {
-            changed_at_ms: number;
-            changed_by: string;
-            format: string;
-            kinds: string[];
-            name: string;
-            problem: string;
-        };
-        OwnReceiverList: {
-            allowed_hosts: string[];
-            known_kinds: string[];
-            receivers: components["schemas"]["OwnReceiver"][];
-        };
-        OwnReceiverRequest: {
-            format?: string;
-            kinds?: string[];
-            url?: string;
         };
         /** @description What one receiver has answered. */
         ReceiverAnswer: {
@@ -2161,26 +2386,6 @@ export interface components {
             /** @description Identifies the token to revoke if several tokens have the same name. Give the complete list of tenants that the token may access, separated by commas. */
             tenants?: string | null;
         };
-        ListedQuery: {
-            bytes_read: number;
-            caller: string;
-            from_ms: number | null;
-            id: string;
-            method: string;
-            querier: string;
-            queued_ms: number;
-            rows_read: number;
-            running_ms: number;
-            selector: string;
-            started_at_ms: number;
-            state: string;
-            tenant: string;
-            until_ms: number | null;
-        };
-        QueryList: {
-            queries: components["schemas"]["ListedQuery"][];
-            unanswered: string[];
-        };
         /** @description The members of a cluster. */
         RingReport: {
             /** Format: uint64 */
@@ -2366,10 +2571,22 @@ export interface components {
             limits: components["schemas"]["Limit"][];
             /** Format: uint64 */
             max_stored_bytes: number;
+            /**
+             * Format: uint64
+             * @description 0 if the tenant has no quota.
+             */
+            monthly_quota_bytes: number;
+            /** @description The name of the tenant's plan, or empty. */
+            plan: string;
             /** Format: uint64 */
             profiles_today: number;
             /** Format: uint64 */
             queries_today: number;
+            /**
+             * Format: uint64
+             * @description The bytes that count towards the quota in this month. It is known only for a tenant that has a quota and has pushed recently.
+             */
+            quota_used_bytes: number | null;
             /** @description The reason why a push was refused in the last few minutes, or empty. */
             refused_now: string;
             /** Format: uint64 */
@@ -2392,12 +2609,11 @@ export interface components {
             limits?: {
                 [key: string]: unknown;
             };
+            /** @description The name of the tenant's plan. An empty name takes the plan away. */
+            plan?: string | null;
             title?: string | null;
         };
         TenantRow: {
-            plan: string;
-            monthly_quota_bytes: number;
-            quota_used_bytes: number | null;
             /** Format: uint64 */
             bytes_today: number;
             /**
@@ -2407,10 +2623,22 @@ export interface components {
             life: number;
             /** Format: uint64 */
             max_stored_bytes: number;
+            /**
+             * Format: uint64
+             * @description 0 if the tenant has no quota.
+             */
+            monthly_quota_bytes: number;
+            /** @description The name of the tenant's plan, or empty. */
+            plan: string;
             /** Format: uint64 */
             profiles_today: number;
             /** Format: uint64 */
             queries_today: number;
+            /**
+             * Format: uint64
+             * @description The bytes that count towards the quota in this month. It is known only for a tenant that has a quota and has pushed recently.
+             */
+            quota_used_bytes: number | null;
             /** @description The reason why a push was refused in the last few minutes, or empty. */
             refused_now: string;
             /** Format: uint64 */
@@ -2437,6 +2665,8 @@ export interface components {
         Token: {
             /** Format: int64 */
             created_at_ms?: number;
+            /** @description Who created the token. It is absent for tokens in the file, and for those from before release 0.9.0. */
+            created_by?: string;
             /** Format: int64 */
             expires_at_ms?: number | null;
             name: string;
@@ -2532,30 +2762,33 @@ export interface components {
             /** @description The change of the function's cost after correcting for more or fewer requests. It is untested, so it may be due to chance. */
             same_work: components["schemas"]["SameWork"];
         };
-        Plan: { name: string; limits: { [key: string]: string }; tenants: number };
-        PlanList: { plans: components["schemas"]["Plan"][] };
-        Quota: { used_bytes: number; limit_bytes: number; resets_at_ms: number; state: "ok" | "warning" | "exhausted" };
         UsageReport: {
+            /**
+             * Format: int64
+             * @description When the month was closed, in Unix milliseconds. The rows of a closed month never change.
+             */
             closed_at_ms?: number | null;
-            may_recount: boolean;
-            plan?: string | null;
-            quota?: components["schemas"]["Quota"] | null;
             /** @description The tenant's limits. They are included only if the request names one tenant. */
             limits?: components["schemas"]["Limit"][] | null;
+            /** @description Whether the caller is an operator, who may request an exact count. */
+            may_recount: boolean;
             month: string;
+            /** @description The tenant's plan. It is included only if the request names one tenant. */
+            plan?: string | null;
+            /** @description The tenant's quota. It is included only if the request names one tenant and the current month. */
+            quota?: components["schemas"]["Quota"] | null;
             rows: components["schemas"]["UsageRow"][];
         };
         /** @description The usage counters of one service. Usage that belongs to no single service is listed under an empty service name. */
         UsageRow: {
-            is_bytes_estimate: boolean;
-            late_bytes: number;
-            late_profiles: number;
             /**
              * Format: uint64
-             * @description The uncompressed size of the acknowledged profiles.
+             * @description The uncompressed size of these profiles, including their labels.
              */
             bytes: number;
             day?: string | null;
+            /** @description Whether `bytes` is an estimate. It is whenever `profiles` is, and also for profiles from before storage format 4. */
+            is_bytes_estimate: boolean;
             /** @description Whether the row belongs to a removed tenant whose name is now used by a new tenant. */
             is_earlier_life: boolean;
             /** @description Whether `profiles` is an estimate. It is an estimate if some pushes have not yet been counted in stored blocks, or if their block is damaged. */
@@ -2573,12 +2806,22 @@ export interface components {
             ] | null;
             /**
              * Format: uint64
+             * @description The size of the `late_profiles`, which is a part of `bytes`.
+             */
+            late_bytes: number;
+            /**
+             * Format: uint64
+             * @description The part of `profiles` that belongs to closed months, but was not on their statements.
+             */
+            late_profiles: number;
+            /**
+             * Format: uint64
              * @description How many earlier tenants had this name and were removed. 0 for the first tenant with this name.
              */
             life: number;
             /**
              * Format: uint64
-             * @description The number of acknowledged profiles, including those that were sent more than once.
+             * @description The number of stored profiles. While it is an estimate, it includes retries.
              */
             profiles: number;
             /**
@@ -2674,6 +2917,10 @@ export interface components {
              */
             low: number;
         };
+        "adhocprofiles.v1.AdHocProfilesDeleteRequest": {
+            id?: string;
+        };
+        "adhocprofiles.v1.AdHocProfilesDeleteResponse": Record<string, never>;
         "adhocprofiles.v1.AdHocProfilesDiffRequest": {
             leftId?: string;
             maxNodes?: string | number;
@@ -3277,6 +3524,7 @@ export type Cardinality = components['schemas']['Cardinality'];
 export type Ceiling = components['schemas']['Ceiling'];
 export type Change = components['schemas']['Change'];
 export type ChangeList = components['schemas']['ChangeList'];
+export type ChangeRanking = components['schemas']['ChangeRanking'];
 export type Checked = components['schemas']['Checked'];
 export type CompactorStatus = components['schemas']['CompactorStatus'];
 export type CompareRequest = components['schemas']['CompareRequest'];
@@ -3339,6 +3587,7 @@ export type LeadKind = components['schemas']['LeadKind'];
 export type Limit = components['schemas']['Limit'];
 export type LimitValues = components['schemas']['LimitValues'];
 export type LineRow = components['schemas']['LineRow'];
+export type ListedQuery = components['schemas']['ListedQuery'];
 export type ListedToken = components['schemas']['ListedToken'];
 export type Mark = components['schemas']['Mark'];
 export type MarkList = components['schemas']['MarkList'];
@@ -3347,26 +3596,36 @@ export type MemberReport = components['schemas']['MemberReport'];
 export type MergeStatus = components['schemas']['MergeStatus'];
 export type MissingKind = components['schemas']['MissingKind'];
 export type Moment = components['schemas']['Moment'];
+export type MonthClosing = components['schemas']['MonthClosing'];
 export type NextStep = components['schemas']['NextStep'];
 export type Note = components['schemas']['Note'];
 export type Objection = components['schemas']['Objection'];
 export type Overview = components['schemas']['Overview'];
+export type OwnReceiver = components['schemas']['OwnReceiver'];
+export type OwnReceiverList = components['schemas']['OwnReceiverList'];
+export type OwnReceiverRequest = components['schemas']['OwnReceiverRequest'];
 export type PackageRow = components['schemas']['PackageRow'];
 export type ParsedRange = components['schemas']['ParsedRange'];
 export type ParsedTime = components['schemas']['ParsedTime'];
 export type Part = components['schemas']['Part'];
 export type Place = components['schemas']['Place'];
 export type PlacedFunction = components['schemas']['PlacedFunction'];
+export type Plan = components['schemas']['Plan'];
+export type PlanList = components['schemas']['PlanList'];
+export type PlanPatch = components['schemas']['PlanPatch'];
 export type PostedAlert = components['schemas']['PostedAlert'];
 export type Prices = components['schemas']['Prices'];
 export type PushOutcome = components['schemas']['PushOutcome'];
 export type PutParameters = components['schemas']['PutParameters'];
+export type QueryList = components['schemas']['QueryList'];
+export type QueryListParameters = components['schemas']['QueryListParameters'];
+export type Quota = components['schemas']['Quota'];
+export type QuotaState = components['schemas']['QuotaState'];
+export type RankedChange = components['schemas']['RankedChange'];
+export type RankedChangeKind = components['schemas']['RankedChangeKind'];
 export type Reading = components['schemas']['Reading'];
 export type ReadingsParameters = components['schemas']['ReadingsParameters'];
 export type Receipt = components['schemas']['Receipt'];
-export type OwnReceiver = components['schemas']['OwnReceiver'];
-export type OwnReceiverList = components['schemas']['OwnReceiverList'];
-export type OwnReceiverRequest = components['schemas']['OwnReceiverRequest'];
 export type ReceiverAnswer = components['schemas']['ReceiverAnswer'];
 export type ReceiverTest = components['schemas']['ReceiverTest'];
 export type Refusal = components['schemas']['Refusal'];
@@ -3383,8 +3642,6 @@ export type Report = components['schemas']['Report'];
 export type RequestIds = components['schemas']['RequestIds'];
 export type Restart = components['schemas']['Restart'];
 export type RevokeParameters = components['schemas']['RevokeParameters'];
-export type ListedQuery = components['schemas']['ListedQuery'];
-export type QueryList = components['schemas']['QueryList'];
 export type RingReport = components['schemas']['RingReport'];
 export type RuntimeWork = components['schemas']['RuntimeWork'];
 export type SameWork = components['schemas']['SameWork'];
@@ -3413,15 +3670,14 @@ export type TracePart = components['schemas']['TracePart'];
 export type TraceReport = components['schemas']['TraceReport'];
 export type TroubleKind = components['schemas']['TroubleKind'];
 export type UntestedFunction = components['schemas']['UntestedFunction'];
-export type Plan = components['schemas']['Plan'];
-export type PlanList = components['schemas']['PlanList'];
-export type Quota = components['schemas']['Quota'];
 export type UsageReport = components['schemas']['UsageReport'];
 export type UsageRow = components['schemas']['UsageRow'];
 export type Verdict = components['schemas']['Verdict'];
 export type Waste = components['schemas']['Waste'];
 export type WholeHours = components['schemas']['WholeHours'];
 export type WorkChange = components['schemas']['WorkChange'];
+export type AdhocprofilesV1AdHocProfilesDeleteRequest = components['schemas']['adhocprofiles.v1.AdHocProfilesDeleteRequest'];
+export type AdhocprofilesV1AdHocProfilesDeleteResponse = components['schemas']['adhocprofiles.v1.AdHocProfilesDeleteResponse'];
 export type AdhocprofilesV1AdHocProfilesDiffRequest = components['schemas']['adhocprofiles.v1.AdHocProfilesDiffRequest'];
 export type AdhocprofilesV1AdHocProfilesDiffResponse = components['schemas']['adhocprofiles.v1.AdHocProfilesDiffResponse'];
 export type AdhocprofilesV1AdHocProfilesGetRequest = components['schemas']['adhocprofiles.v1.AdHocProfilesGetRequest'];
