@@ -42,8 +42,8 @@ export function Loaded<T>({
         className="sorted-head"
         onSubmit={(event) => {
           event.preventDefault();
-          forget('other');
           setToken(String(new FormData(event.currentTarget).get('token')).trim(), false);
+          forget();
         }}
       >
         <input
