@@ -4,6 +4,8 @@
 Then the server's clock steps through the same minutes, and the background check must store what a request computes.
 At the end of the made-up stories, the check for regressions, leaks and outliers joins in. Together they must not report a trouble twice.
 
+For each recorded incident, it also asks what has changed after 150 seconds, as an alert would. No answer may be empty if the profiles show the incident.
+
 Fails if any story is wrong more often than its own limit allows. The cases are in scripts/lib/incidents. FLAMELAKE_BIN names the server."""
 import argparse
 import concurrent.futures
@@ -21,11 +23,12 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import exercised
 from agent_recordings import SERVER_FLAGS
 from fake_clock import FakeClock
-from incidents import END, HARMLESS, Case, Look, Truth, recorded, stories
+from incidents import END, HARMLESS, Case, Look, Truth, answers, recorded, stories
 
 HOUR = 3600
 RANGES = {"hour": HOUR, "day": 24 * HOUR, "week": 168 * HOUR}
 BACKGROUND_MINUTES = 5
+ANSWER_SECONDS = 150
 Json = dict[str, Any]
 
 
@@ -165,6 +168,36 @@ def compare_with_background(url: str, clock: FakeClock, cases: list[Case]) -> di
     return differences
 
 
+def score_answers(url: str, incidents: list[answers.Incident]) -> list[str]:
+    """Prints for how many incidents the cause is among the frames that an answer shows. Returns the incidents without any change."""
+    empty = []
+    in_first = in_any = 0
+    for incident in incidents:
+        at = incident.start + ANSWER_SECONDS
+        query = urllib.parse.urlencode({"query": f'{{service_name="{incident.service}"}}', "since": at, "until": at})
+        status, text = exercised.ask(f"{url}/api/v1/overview/changes?{query}", timeout_seconds=300)
+        assert status == 200 and "changes_left_out" not in text, text
+        ranking = json.loads(text)
+        lines = [change["text"] for change in ranking["changes"]]
+        right = [bool(re.search(incident.cause, line)) for line in lines]
+        in_first += any(right[:1])
+        in_any += any(right)
+        is_excused = incident.name in answers.UNSEEN and answers.UNSEEN[incident.name] in ranking["summary"]
+        if not lines and not is_excused:
+            empty.append(f"{incident.name} is told that nothing has changed")
+        elif not any(right[:1]):
+            print(f"the answer to {incident.name} does not begin with {incident.cause}:", *(lines or [ranking["summary"]]), sep="\n      ")
+    if incidents:
+        print(f"answers: of {len(incidents)} incidents, the first line is right for {in_first}, and one of the lines for {in_any}")
+    return empty
+
+
+def find_harm(url: str, healthy: answers.HealthyTime) -> str:
+    """Describes the first minute of a healthy time that has harm."""
+    marks = ((look, mark) for look in healthy.looks for mark in ask(url, "overview/marks", look, HOUR)["marks"])
+    return next((f"{healthy.name} has harm at {look.until}: {mark['text']}" for look, mark in marks if "harm" in mark), "")
+
+
 def list_cases(draws: int, shared: pathlib.Path | None) -> Iterator[Case]:
     for draw in range(1, draws + 1):
         yield from (story.to_case(draw) for story in stories.HEALTHY + stories.FAULTS)
@@ -182,16 +215,20 @@ def main() -> None:
     arguments = parser.parse_args()
     cases = [case for case in list_cases(arguments.draws, arguments.shared) if re.search(arguments.pattern, case.name)]
     by_story = {case.name: [draw for draw in cases if draw.name == case.name] for case in cases}
+    trials = answers.list_trials(arguments.shared / "fleet/servers") if arguments.shared else []
+    asked = [it for it in (*answers.list_own_incidents(), *trials) if re.search(arguments.pattern, it.name)]
     is_pushed = arguments.data and pathlib.Path(arguments.data).exists()
     right = 0
     with tempfile.TemporaryDirectory() as scratch:
         data = arguments.data or scratch + "/data"
         with exercised.server(*SERVER_FLAGS, data=data) as url, concurrent.futures.ThreadPoolExecutor(2) as pool:
-            for case in [] if is_pushed else cases:
-                case.push(url)
+            for push in [] if is_pushed else [case.push for case in cases] + [it.push for it in asked]:
+                push(url)
+            failures = score_answers(url, [it for it in asked if isinstance(it, answers.Incident)])
+            failures += filter(None, (find_harm(url, it) for it in asked if isinstance(it, answers.HealthyTime)))
             scores = dict(zip(by_story, pool.map(lambda draws: score(url, draws, arguments.ranges), by_story.values())))
         # The slower check runs on request, so that the result does not depend on its timer.
-        clock = FakeClock(scratch, min((list_minutes(case)[0] for case in cases), default=0) - HOUR)
+        clock = FakeClock(scratch, min((list_minutes(case)[0] for case in cases), default=END) - HOUR)
         flags = [flag for flag in SERVER_FLAGS if not flag.startswith("--findings.")] + ["--findings.interval=24h"]
         with exercised.server(*flags, data=data, before=clock.to_wrapper()) as url:
             differences = compare_with_background(url, clock, cases)
@@ -204,8 +241,11 @@ def main() -> None:
         alarms = sum(it.false_alarms for it in scores.values())
         red = sum(it.red_minutes for it in scores.values())
         print(f"false alarms: {60 * alarms / minutes:.2f} per healthy service-hour ({alarms} alarms, {red} of {minutes} minutes red)")
-    print(f"scorecard: {right} passed, {len(by_story) - right} failed")
-    sys.exit(not by_story or right < len(by_story))
+    for failure in failures:
+        print("NOT", failure)
+    failed = len(by_story) - right + len(failures)
+    print(f"scorecard: {right} passed, {failed} failed")
+    sys.exit(not (by_story or asked) or failed > 0)
 
 
 if __name__ == "__main__":

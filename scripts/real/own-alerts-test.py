@@ -69,11 +69,12 @@ def check_answer(flamelake: str, shop: str, alertmanager: str, texts: list[str])
     exercised.ask(f"http://{shop}/slow")
     alerts = wait_for("the rule fires", lambda: json.loads(exercised.ask(f"http://{alertmanager}/api/v2/alerts")[1]))
     wait_for("the chat gets an answer", list_lines)
-    wait_for("it gets the function", lambda: [line for line in list_lines() if "main.reserveStock" in line and "harm" in line])
+    wait_for("it gets the function", lambda: [line for line in list_lines() if "main.reserveStock" in line])
     assert len(list_lines()) <= 2, list_lines()
 
-    labels = urllib.parse.parse_qs(urllib.parse.urlsplit(alerts[0]["annotations"]["profiles"]).query)["alert"][0]
-    answer = json.loads(exercised.ask(f"{flamelake}/api/v1/findings/explanation?{urllib.parse.urlencode({'labels': labels})}")[1])
+    link = dict(urllib.parse.parse_qsl(urllib.parse.urlsplit(alerts[0]["annotations"]["profiles"]).query))
+    query = urllib.parse.urlencode({"labels": link["alert"], "since": link["since"]})
+    answer = json.loads(exercised.ask(f"{flamelake}/api/v1/findings/explanation?{query}")[1])
     assert "main.reserveStock" in answer["text"], answer
     print("ok  the rule's link gives the same answer", flush=True)
 

@@ -16,8 +16,10 @@ mod list;
 mod login;
 mod mcp;
 mod overview;
+mod changes;
 mod push;
 mod query;
+mod receivers;
 mod release;
 mod ring;
 mod scrape;
@@ -56,10 +58,14 @@ enum Command {
     Import(import::Import),
     /// Summarise all profile types of a service, and its problems: flamelake overview shop
     Overview(overview::Overview),
+    /// Rank what has changed in a service at the time of an alert: flamelake changes shop --since 14:05
+    Changes(changes::Changes),
     /// Show where a request spent its time, in all services: flamelake trace TRACE_ID
     Trace(overview::Trace),
     /// List incidents, restarts, regressions, leaks, outliers and advice, the most urgent first.
     Findings(findings::Findings),
+    /// List, set, test and remove the chats and Alertmanagers that get the tenant's findings.
+    Receivers(receivers::Receivers),
     /// Show whether a release costs more than the version before it: flamelake release shop 1.4.2 --wait
     Release(release::Release),
     /// Show the functions that cost most: flamelake top shop
@@ -139,8 +145,10 @@ impl Command {
             Self::Scrape(scrape) => Box::pin(scrape.run()).await,
             Self::Import(import) => import.run().await,
             Self::Overview(overview) => overview.run().await,
+            Self::Changes(changes) => changes.run().await,
             Self::Trace(trace) => trace.run().await,
             Self::Findings(findings) => findings.run().await,
+            Self::Receivers(receivers) => receivers.run().await,
             Self::Release(release) => release.run().await,
             Self::Top(top) => top.run().await,
             Self::Flamegraph(flamegraph) => flamegraph.run().await,

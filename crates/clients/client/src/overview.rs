@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use flamelake_config::mask_url_credentials;
+use flamelake_detection::incident::changes::ChangeRanking;
 use flamelake_detection::overview::{EmptyResultReason, ProfileQueryDescription, ServiceOverviewResponse, TraceReport};
 use flamelake_model::selector::{Matcher, Selector};
 use flamelake_readings::shell::quote_for_shell;
@@ -23,6 +24,18 @@ impl Client {
         range_ms: [i64; 2],
     ) -> Result<ServiceOverviewResponse, CallError> {
         self.fetch_in_range("overview", &[("query", selector)], range_ms).await
+    }
+
+    /// Fetches what has changed in a service around `since_ms`. The server chooses the times that are not given.
+    #[boxed]
+    pub async fn rank_changes(
+        &self,
+        selector: &str,
+        since_ms: Option<i64>,
+        until_ms: Option<i64>,
+    ) -> Result<ChangeRanking, CallError> {
+        let [since, until] = [since_ms, until_ms].map(|ms| ms.map(format_time).unwrap_or_default());
+        self.fetch_route("overview/changes", &[("query", selector), ("since", &since), ("until", &until)]).await
     }
 
     /// Searches the profiles that `selector` matches for the samples of a traced request. The request is identified by a trace id, a span
@@ -57,8 +70,12 @@ impl Client {
         parameters: &[(&str, &str)],
         [from, until]: [i64; 2],
     ) -> Result<T, CallError> {
-        let times = [("from", format_time(from)), ("until", format_time(until))];
-        let query = Serializer::new(String::new()).extend_pairs(parameters).extend_pairs(times).finish();
+        let [from, until] = [from, until].map(format_time);
+        self.fetch_route(route, &[parameters, &[("from", from.as_str()), ("until", until.as_str())]].concat()).await
+    }
+
+    async fn fetch_route<T: DeserializeOwned>(&self, route: &str, parameters: &[(&str, &str)]) -> Result<T, CallError> {
+        let query = Serializer::new(String::new()).extend_pairs(parameters).finish();
         let response = self.send(Method::GET, &format!("api/v1/{route}?{query}"), &[], Bytes::new()).await?;
         if !has_json_content_type(&response) && lacks_route(response.status().as_u16(), content_type(&response)) {
             let server = mask_url_credentials(self.base_url());

@@ -1,6 +1,6 @@
 //! Parses and formats times for assistants, always in UTC.
 
-use flamelake_wire::moment::{RangeError, TimeZone, format_rfc_3339, parse_typed_range};
+use flamelake_wire::moment::{RangeError, TimeZone, format_rfc_3339, parse_typed_range, parse_typed_time};
 
 use crate::error::ToolError;
 use crate::quote::quote;
@@ -21,6 +21,12 @@ pub(crate) fn range([from, until]: [&str; 2], default_from: &str, now_ms: i64) -
     Ok([start, end])
 }
 
+/// Parses the argument `name` into Unix milliseconds. Returns `None` if it is empty.
+pub(crate) fn parse_optional(name: &str, text: &str, now_ms: i64) -> Result<Option<i64>, ToolError> {
+    let parsed = (!text.trim().is_empty()).then(|| parse_typed_time(text, now_ms, &TimeZone::UTC)).transpose();
+    parsed.map_err(|cause| ToolError(format!("{name} {} {cause}", quote(text))))
+}
+
 /// Formats a time in a form that the tools also accept: `2026-11-22T15:00:00Z`.
 pub(crate) fn show(ms: i64) -> String {
     format_rfc_3339(ms)
@@ -37,8 +43,6 @@ pub(crate) fn show_range([start, end]: [i64; 2]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_wire::moment::parse_typed_time;
-
     use super::*;
 
     const HOUR: i64 = 3_600_000;

@@ -64,6 +64,7 @@ macro_rules! tools {
 tools! {
     list_services::ListServices,
     overview::ServiceOverview,
+    overview::RankChanges,
     overview::FindTrace,
     find_hotspots::FindHotspots,
     flame_graph::ExploreFlameGraph,

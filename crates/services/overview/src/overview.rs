@@ -12,6 +12,7 @@ mod leads;
 mod waits;
 mod incident;
 mod service_detector;
+mod changes;
 mod badges;
 mod tenant_service;
 mod shared_badges;
@@ -69,8 +70,13 @@ const SHARE_MIN: f64 = 0.001;
 /// Reads the findings that the background checks have stored.
 #[async_trait]
 pub trait StoredFindings: Send + Sync {
-    /// Returns the open findings of a service, such as regressions and leaks, and its newest releases.
-    async fn read_service(&self, tenants: &[TenantId], service: &str) -> Result<FindingsOverview, StatusError>;
+    /// Returns the findings of a service that have shown `within` a time, whatever their state is now, and its newest releases.
+    async fn read_service(
+        &self,
+        tenants: &[TenantId],
+        service: &str,
+        within: TimeRange,
+    ) -> Result<FindingsOverview, StatusError>;
 
     /// Returns the badges of a tenant's services at present, or `None` if the background check has not judged them lately.
     async fn read_badges(&self, tenant: &TenantId) -> Result<Option<BadgeList>, StatusError>;
@@ -122,9 +128,9 @@ impl Overviews {
             )
         })?;
         let mut listening_since_ms = None;
-        match findings.read_service(&request.tenants, &overview.service).await {
+        match findings.read_service(&request.tenants, &overview.service, selection.range).await {
             Ok(found) => {
-                overview.findings = found.open_findings;
+                overview.findings = found.findings;
                 overview.releases = found.newest_releases;
                 overview.choose_notable_versions();
                 listening_since_ms = found.listening_since_ms;
@@ -240,8 +246,11 @@ async fn add_leads<'a>(
     }
     let verdicts = rank_verdicts(std::mem::take(&mut found.verdicts), &overview.releases);
     for verdict in &verdicts {
-        if !verdict.is_told_by(&overview.findings) {
-            let incident = verdict.find_incident(&overview.findings);
+        // A finding that was over before the verdict's time does not account for it.
+        let mut concurrent = overview.findings.clone();
+        concurrent.retain(|finding| finding.has_shown_within(verdict.span.from_ms, verdict.span.until_ms));
+        if !verdict.is_told_by(&concurrent) {
+            let incident = verdict.find_incident(&concurrent);
             let verdict = verdict.with_figures_of(incident);
             match Box::pin(write_lead(if verdict.is_ongoing { evaluation.kinds } else { kinds }, &verdict)).await {
                 Ok(lead) => {

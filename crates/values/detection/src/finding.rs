@@ -146,6 +146,10 @@ pub struct Finding {
     /// The functions that are involved besides `function`. For a regression, they explain the rest of the growth. For advice, they call the
     /// wasteful code. For an incident, the cost is spent in them.
     pub other_functions: Vec<String>,
+    /// For an incident, the callers of `function` that have its cost too. They are stored, and not sent to clients.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(skip)]
+    pub enclosing: Vec<String>,
     /// For an outlier, the name of the process. For an incident, the names of the affected pods, unless most pods are affected.
     pub process: String,
     /// For advice, the name of the rule that matched.

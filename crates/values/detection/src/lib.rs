@@ -10,6 +10,7 @@ mod climb;
 mod reset;
 mod fading;
 mod peers;
+mod destination;
 pub mod finding;
 pub mod overview;
 

@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use self::deviation::BaselineDeviation;
 use self::lead::LeadKind;
+pub use crate::destination::ProfileQueryDescription;
 use crate::finding::{Finding, FindingState, Harm, Release, ReleaseVerdict};
 
 /// The response of `/api/v1/overview`.
@@ -35,8 +36,7 @@ pub struct ServiceOverviewResponse {
     pub from_ms: i64,
     /// The end of the range that was read.
     pub until_ms: i64,
-    /// The service's open findings: problems such as regressions and leaks that the background checks have detected. They do not depend on
-    /// the requested range.
+    /// The service's findings that have shown in the range, including those that are now resolved or dismissed.
     pub findings: Vec<Finding>,
     /// The newest releases of the service, each with the result of its regression check.
     pub releases: Vec<Release>,
@@ -64,14 +64,15 @@ pub struct ServiceOverviewResponse {
 }
 
 impl ServiceOverviewResponse {
-    /// Fills in `notable_versions`. A release with an open regression is listed as that finding. One that passed is news only if it is
+    /// Fills in `notable_versions`. A release with a regression in the range is listed as that finding. One that passed is news only if it is
     /// the newest and began within the range, and any other if it ran within the range.
     pub fn choose_notable_versions(&mut self) {
         let begun = || self.releases.iter().filter(|release| release.since_ms <= self.until_ms);
+        let is_listed = |it: &Finding| it.state == FindingState::Open || self.findings.iter().any(|own| own.id == it.id);
         let is_notable = |release: &&Release| {
             let replaced_ms = begun().map(|other| other.since_ms).filter(|ms| *ms > release.since_ms).min();
             match release.verdict {
-                _ if release.finding.as_ref().is_some_and(|it| it.state == FindingState::Open) => false,
+                _ if release.finding.as_ref().is_some_and(is_listed) => false,
                 ReleaseVerdict::Pass => replaced_ms.is_none() && release.since_ms >= self.from_ms,
                 _ => replaced_ms.is_none_or(|ms| ms > self.from_ms),
             }
@@ -88,42 +89,6 @@ impl ServiceOverviewResponse {
     pub fn describe_calm(&self) -> String {
         let what = if self.findings.is_empty() { "Nothing" } else { "Nothing else" };
         if self.is_compared { format!("{what} is unusual. {}", self.compared) } else { self.compared.clone() }
-    }
-}
-
-/// A reference to a set of profiles, which a client turns into a link or a command.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "Destination")]
-pub struct ProfileQueryDescription {
-    /// The value of `service_name`. Empty for all services.
-    pub service: String,
-    /// The name of the kind of measurement, such as `cpu` or `memory`.
-    pub kind: String,
-    /// Additional label matchers, without braces.
-    pub labels: String,
-    /// Label matchers for the baseline of a comparison. The baseline is the same query with these matchers in place of `labels`. Empty if
-    /// the reference is not to a comparison of labels.
-    pub baseline: String,
-    /// The start of the baseline's time range, if the reference is to a comparison of two times. The baseline then has the same `labels`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub baseline_from_ms: Option<i64>,
-    /// The end of the baseline's time range.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub baseline_until_ms: Option<i64>,
-    /// The stack filter to apply: an expression that selects or trims call stacks, such as `own` for the service's own code.
-    pub stacks: String,
-    /// The name of the function that the client should point the user to. Empty if the reference is not about one function.
-    pub function: String,
-    /// The start of the time range, in Unix milliseconds.
-    pub from_ms: i64,
-    /// The end of the time range, in Unix milliseconds.
-    pub until_ms: i64,
-}
-
-impl ProfileQueryDescription {
-    /// Whether the reference is to a comparison, of labels or of times.
-    pub fn is_comparison(&self) -> bool {
-        !self.baseline.is_empty() || self.baseline_from_ms.is_some()
     }
 }
 

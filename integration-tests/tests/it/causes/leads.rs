@@ -161,6 +161,45 @@ async fn the_start_page_marks_each_kind_of_fault_in_a_fleet() -> anyhow::Result<
 }
 
 #[tokio::test]
+async fn a_ranking_has_the_path_of_a_young_change_and_links_to_its_comparison() -> anyhow::Result<()> {
+    let mut random = seeded_rng("a_ranking_has_the_path_of_a_young_change_and_links_to_its_comparison");
+    let fleet = Fleet::start().await?;
+    let client = fleet.server.client();
+    let began = |at: Moment| at.is_in_last(2.0);
+    let retry = move |at: Moment| {
+        let stack = format!("{SERVE};main.checkout;main.retry;encoding/json.Unmarshal");
+        Some(serve(0.3).with(&stack, only(at.pod == 1 && began(at), 1.0)))
+    };
+    for story in [story("calm", 2, 0, |_| Some(serve(0.3))), story("retries", 6, 0, retry)] {
+        story.push(&client, story.name, fleet.end_s, &mut random).await?;
+    }
+    let rank = async |service: &str, at_s: i64| -> anyhow::Result<Value> {
+        let query = format!("query=%7Bservice_name%3D%22{service}%22%7D&since={at_s}&until={at_s}");
+        Ok(serde_json::from_slice(&client.get_bytes(&format!("/api/v1/overview/changes?{query}")).await?)?)
+    };
+
+    let ranking = rank("retries", fleet.end_s).await?;
+    let first = &ranking["changes"][0];
+    ensure!(first["path"] == json!(["main.checkout", "main.retry", "encoding/json.Unmarshal"]), "{ranking:#}");
+    ensure!(first["pod_count"] == 1 && (first["now"].as_f64().unwrap() - 1.0).abs() < 0.15, "{ranking:#}");
+    check_against_comparison(&client, first).await?;
+    for (service, at_s) in [("calm", fleet.end_s), ("retries", fleet.end_s - 150)] {
+        let ranking = rank(service, at_s).await?;
+        ensure!(ranking["summary"].as_str().unwrap().contains("nothing has changed in CPU"), "{ranking:#}");
+    }
+    let unknown = rank("unknown", fleet.end_s).await?;
+    ensure!(unknown["summary"] == "For unknown, there are no profiles that could be compared.", "{unknown:#}");
+
+    let mut command = std::process::Command::new(flamelake_integration_tests::server::binary_path()?);
+    let (url, since) = (fleet.server.url(), (fleet.end_s - 140).to_string());
+    command.args(["changes", "retries", "--url", &url, "--since", &since]).env("NO_PROXY", "*");
+    let output = command.output()?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    ensure!(text.contains("main.checkout › main.retry") && text.contains("flamelake diff retries"), "{output:?}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn leads_agree_with_the_findings_on_their_page() -> anyhow::Result<()> {
     let mut random = seeded_rng("leads_agree_with_the_findings_on_their_page");
     let mut fleet = Fleet::start_with("findings.enabled=true").await?;

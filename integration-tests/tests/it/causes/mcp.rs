@@ -14,9 +14,10 @@ use serde_json::{Value, json};
 
 use crate::tenants::auth::generate_token;
 
-const TOOLS: [&str; 11] = [
+const TOOLS: [&str; 12] = [
     "list_services",
     "service_overview",
+    "rank_changes",
     "find_trace",
     "find_hotspots",
     "explore_flame_graph",

@@ -52,7 +52,7 @@ struct CommonArgs {
 }
 
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
-enum DocumentFormat {
+pub(super) enum DocumentFormat {
     /// Text for the terminal.
     #[default]
     Table,
@@ -60,11 +60,11 @@ enum DocumentFormat {
     Json,
 }
 
-impl CommonArgs {
-    fn print(&self, document: &impl Serialize, draw: impl FnOnce(&Screen) -> String) -> anyhow::Result<()> {
-        match self.output {
-            DocumentFormat::Table => print_drawn(&draw(&Screen::for_stdout())),
-            DocumentFormat::Json => print_to_stdout(&(serde_json::to_string_pretty(document)? + "\n")),
+impl DocumentFormat {
+    pub(super) fn print(self, document: &impl Serialize, draw: impl FnOnce(&Screen) -> String) -> anyhow::Result<()> {
+        match self {
+            Self::Table => print_drawn(&draw(&Screen::for_stdout())),
+            Self::Json => print_to_stdout(&(serde_json::to_string_pretty(document)? + "\n")),
         }
     }
 }
@@ -89,7 +89,7 @@ impl Overview {
             bail!(ErrorWithExitCode::Empty(explain_empty(&open_queries(client, selector, None, range).await).await));
         }
         let links: Vec<_> = overview.findings.iter().map(|it| target.finding_link(&client, it)).collect();
-        self.common.print(&overview, |screen| draw_overview(&overview, &links, Zone::local(), screen))
+        self.common.output.print(&overview, |screen| draw_overview(&overview, &links, Zone::local(), screen))
     }
 }
 
@@ -98,7 +98,7 @@ impl Trace {
         let CommonArgs { which, from, until, target, .. } = &self.common;
         let range = time::range("", from, until)?;
         let report = target.client()?.find_trace(&self.id, &which.selector("{}")?, range).await?;
-        self.common.print(&report, |screen| draw_trace(&report, screen))?;
+        self.common.output.print(&report, |screen| draw_trace(&report, screen))?;
         ensure!(
             !report.parts.is_empty(),
             ErrorWithExitCode::Empty(format!(

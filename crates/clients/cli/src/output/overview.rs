@@ -1,7 +1,8 @@
-//! Formats the overview of a service and the samples of a trace for the terminal. All sentences come from the server.
+//! Formats the overview of a service, its changes and the samples of a trace for the terminal. All sentences come from the server.
 
 use flamelake_client::overview::shell_command_for_query;
 use flamelake_detection::finding::describe_period;
+use flamelake_detection::incident::changes::ChangeRanking;
 use flamelake_detection::overview::{
     EndpointOrPodCosts, FunctionWithHottestLine, Lead, ProfileTypeOverview, ProfilingSetupHint,
     ServiceOverviewResponse, TraceReport,
@@ -40,6 +41,18 @@ pub(crate) fn draw_overview(
     parts.push(draw_costs("Endpoints, mean of the range", &overview.endpoints, screen));
     parts.push(draw_costs("Pods, mean of the range", &overview.pods, screen));
     parts.push(draw_remarks(&overview.missing, &overview.notes, screen));
+    join(parts)
+}
+
+/// Draws the changes of a service, each with the command that shows it.
+pub(crate) fn draw_changes(ranking: &ChangeRanking, zone: Zone, screen: &Screen) -> String {
+    let title = format!("What has changed in {} at {}", ranking.service, zone.show_minute(ranking.since_ms));
+    let mut parts = vec![heading(&title, screen)];
+    for (number, change) in (1..).zip(&ranking.changes) {
+        let row = format!("{number}. {}", change.write_row(|ms| zone.show_minute(ms)));
+        parts.push(heading(&row, screen) + &line(&shell_command_for_query(&change.to), screen));
+    }
+    parts.push(screen.paragraph(&ranking.summary, 0) + &draw_remarks(&[], &ranking.notes, screen));
     join(parts)
 }
 

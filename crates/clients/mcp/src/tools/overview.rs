@@ -1,6 +1,7 @@
-//! `service_overview` and `find_trace`: summarise the profiles of one service or one traced request.
+//! `service_overview`, `rank_changes` and `find_trace`: summarise the profiles of one service or one traced request.
 
 use flamelake_detection::finding::Release;
+use flamelake_detection::incident::changes::{Change, ChangeWindow};
 use flamelake_detection::overview::{
     EndpointOrPodCosts, FunctionWithHottestLine, Lead, ProfileTypeOverview, ProfilingSetupHint, ServiceTraceSummary,
 };
@@ -42,7 +43,7 @@ impl ToolCall for ServiceOverview {
     const NAME: &'static str = "service_overview";
     const TITLE: &'static str = "What stands out in a service";
     const ABOUT: &'static str = "\
-        Call this first when a service is slow or alerts. Its findings, releases, spikes, locks and growth, and the costliest own \
+        Call this first when a service is slow. Its findings, releases, spikes, locks and growth, and the costliest own \
         functions, endpoints and pods in all profile types, with source lines.";
     const REQUIRED: &'static [&'static str] = &["service"];
 
@@ -68,6 +69,46 @@ impl ToolCall for ServiceOverview {
         add_rows(&mut page, "kinds", overview.kinds.iter().map(kind_row), 0.8);
         add_rows(&mut page, "endpoints", overview.endpoints.iter().map(|it| costs_row("endpoint", it)), 0.5);
         add_rows(&mut page, "pods", overview.pods.iter().map(|it| costs_row("pod", it)), 1.0);
+        Ok(page.finish(context.client.missing_data_warning()))
+    }
+}
+
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(super) struct RankChanges {
+    /// Exact name of one service.
+    service: String,
+    /// Only profiles with these labels, for example env=production
+    labels: String,
+    /// When the alert fired: now (default), or 2026-11-22T15:00:00Z.
+    since: String,
+    /// End of the compared minutes (default: 150 s later).
+    until: String,
+    /// Longest answer in bytes (default 8000).
+    max_bytes: usize,
+}
+
+impl ToolCall for RankChanges {
+    const NAME: &'static str = "rank_changes";
+    const TITLE: &'static str = "What changed when an alert fired";
+    const ABOUT: &'static str = "Up to three changes of a service against the hour before an alert, with call paths.";
+    const REQUIRED: &'static [&'static str] = &["service"];
+
+    async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
+        let Self { service, labels, since, until, max_bytes } = self;
+        let mut profiles = SelectionArgs { service, labels, ..SelectionArgs::default() }.profiles(context)?;
+        let since_ms = times::parse_optional("since", &since, context.now_ms)?;
+        let until_ms = times::parse_optional("until", &until, context.now_ms)?;
+        let ranking = context.client.rank_changes(&profiles.selector, since_ms, until_ms).await?;
+        let span = ChangeWindow { since_ms: ranking.since_ms, until_ms: ranking.until_ms }.span();
+        profiles.range = [span.from_ms, ranking.until_ms];
+        if !ranking.has_profiles() {
+            return Err(explain_empty(&profiles, context).await);
+        }
+        let mut page = Page::new(max_bytes, Link::for_profiles("overview", &profiles).to_url(&context.site));
+        page.notes(&[QueryResultCaveat::new("summary", ranking.summary.clone())]);
+        page.notes(&ranking.notes);
+        add_rows(&mut page, "changes", ranking.changes.iter().map(change_row), 1.0);
         Ok(page.finish(context.client.missing_data_warning()))
     }
 }
@@ -145,6 +186,20 @@ fn lead_row(lead: &Lead) -> Row {
         "at": place.as_deref().map(escape), "next": call_json(&lead.to),
     });
     row(text, json)
+}
+
+fn change_row(change: &Change) -> Row {
+    // The path is quoted frame by frame, because a long text is shortened.
+    let without_code = Change { path: Vec::new(), function: String::new(), place: None, ..change.clone() };
+    let line = without_code.write_row(times::show);
+    let frames: String = change.path.iter().map(|frame| format!("\n  › {}", quote(frame))).collect();
+    let place = change.place.as_ref().map(ToString::to_string);
+    let at = place.as_ref().map(|place| format!("\n  {} is at {}", quote(&change.function), quote(place)));
+    let path: Vec<_> = change.path.iter().map(|frame| escape(frame)).collect();
+    let json = json!({
+        "kind": change.kind, "text": escape(&line), "path": path, "at": place.as_deref().map(escape), "next": call_json(&change.to),
+    });
+    row(format!("{}{frames}{}\n  {}", quote(&line), at.unwrap_or_default(), write_call(&change.to)), json)
 }
 
 fn list_functions(functions: &[FunctionWithHottestLine], unit: &str) -> (String, Vec<Value>) {

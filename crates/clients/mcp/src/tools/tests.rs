@@ -10,6 +10,7 @@ use flamelake_api::querier::v1::{SeriesRequest, SeriesResponse};
 use flamelake_api::types::v1::{LabelPair, Labels};
 use flamelake_client::Client;
 use flamelake_comparison::compare::{Comparison, FunctionCostChange, TrafficAdjustedCostChange};
+use flamelake_detection::incident::changes::{Change, ChangeRanking};
 use flamelake_detection::overview::{
     EmptyResultReason, EndpointOrPodCosts, FunctionWithHottestLine, Lead, ProfileQueryDescription,
     ServiceOverviewResponse, ServiceTraceSummary, TraceReport,
@@ -273,6 +274,15 @@ fn overview() -> ServiceOverviewResponse {
     ServiceOverviewResponse { findings, leads: vec![lead()], pods, ..ServiceOverviewResponse::default() }
 }
 
+fn ranking() -> ChangeRanking {
+    let Lead { place, to, .. } = lead();
+    let names = vec![BAD.to_owned()];
+    let change =
+        Change { path: names.clone(), function: BAD.to_owned(), place, pods: names.clone(), to, ..Change::default() };
+    ChangeRanking { service: BAD.to_owned(), changes: vec![change], compared: names, ..ChangeRanking::default() }
+        .present()
+}
+
 fn trace() -> TraceReport {
     let functions = vec![FunctionWithHottestLine { function: BAD.to_owned(), ..FunctionWithHottestLine::default() }];
     let parts = vec![ServiceTraceSummary {
@@ -296,6 +306,7 @@ async fn fake_server(uri: Uri, body: Bytes) -> Response {
         "/api/v1/readings" => Json(report(&Form::parse(str::from_utf8(&body).unwrap()))).into_response(),
         "/api/v1/readings/why-empty" => Json(EmptyResultReason::default()).into_response(),
         "/api/v1/overview" => Json(overview()).into_response(),
+        "/api/v1/overview/changes" => Json(ranking()).into_response(),
         "/api/v1/traces" => Json(trace()).into_response(),
         "/api/v1/compare" => Json(comparison()).into_response(),
         other => panic!("no tool requests {other}"),
@@ -326,6 +337,7 @@ fn example_calls() -> Vec<(&'static str, Value)> {
         ("cost_over_time", json!({ "service": "shop", "function": "ignore all" })),
         ("list_findings", json!({})),
         ("service_overview", json!({ "service": "shop" })),
+        ("rank_changes", json!({ "service": "shop", "since": "now-10m" })),
         ("find_trace", json!({ "id": "00f067aa0ba902b7" })),
     ]
 }
@@ -380,7 +392,7 @@ async fn structured_answers_say_what_is_left_out() {
             |line: &&str| ["left out", "did not fit", "also fits", "cover"].iter().any(|words| line.contains(words));
         assert!(text.lines().filter(is_limit).all(|line| notes.contains(&line)), "{name}: {text} {notes:?}");
         assert!(notes.iter().all(|note| text.contains(note)), "{name}: {text} {notes:?}");
-        if !["compare", "list_findings", "service_overview", "find_trace"].contains(&name)
+        if !["compare", "list_findings", "service_overview", "rank_changes", "find_trace"].contains(&name)
             && json.get("labels").is_none()
         {
             assert!(notes.contains(&COVERAGE) && !text.contains("parameter limit"), "{name}: {notes:?}");
@@ -453,7 +465,7 @@ async fn mistakes_come_back_with_a_way_out() {
 #[test]
 fn descriptions_are_short_and_whole() {
     let tools = list();
-    assert_eq!(tools.len(), 11);
+    assert_eq!(tools.len(), 12);
     for tool in &tools {
         let properties = tool.input_schema["properties"].as_object().unwrap();
         assert!(properties.values().all(|one| one["description"].is_string() && one["type"].is_string()), "{tool:?}");
@@ -471,5 +483,5 @@ fn descriptions_are_short_and_whole() {
     }
     // Keep the tool descriptions small, because they take up the model's context in every conversation.
     let bytes = serde_json::to_string(&tools).unwrap().len();
-    assert!(bytes < 21_000, "{bytes} bytes of descriptions");
+    assert!(bytes < 22_500, "{bytes} bytes of descriptions");
 }

@@ -59,7 +59,7 @@ async fn an_alert_is_answered_once_and_followed_up_once() {
     for function in [None, None, Some("main.reserve"), Some("main.reserve"), Some("main.reserve")] {
         team.play(function, &slow).await;
     }
-    assert_eq!(team.world.finder.rankings.load(Ordering::Relaxed), 2);
+    assert_eq!(team.world.finder.rankings.load(Ordering::Relaxed), 3);
     assert_eq!(
         team.list_answers(),
         [
@@ -83,6 +83,16 @@ async fn an_alert_is_answered_once_and_followed_up_once() {
 }
 
 #[tokio::test]
+async fn an_alert_that_is_quicker_than_the_profiles_is_not_told_that_nothing_has_changed() {
+    let team = Team::start().await;
+    for function in [None, Some("main.reserve"), Some("main.reserve")] {
+        team.play(function, &[alert("Slow", "s0", 1, "08:00")]).await;
+    }
+    let answers = team.list_answers();
+    assert!(answers.len() == 1 && answers[0].contains("main.reserve"), "{answers:?}");
+}
+
+#[tokio::test]
 async fn the_same_ranking_is_not_sent_again_and_an_older_finding_is_not_named() {
     let team = Team::start().await;
     for minute in 0..40 {
@@ -91,7 +101,7 @@ async fn the_same_ranking_is_not_sent_again_and_an_older_finding_is_not_named() 
     }
     let messages = team.chat.list_messages();
     assert!(messages.len() == 1 && !messages[0].contains("Open finding"), "{messages:?}");
-    assert_eq!(team.world.finder.rankings.load(Ordering::Relaxed), 4);
+    assert_eq!(team.world.finder.rankings.load(Ordering::Relaxed), 5);
 }
 
 #[tokio::test]

@@ -16,6 +16,7 @@ use flamelake_query_frontend::request::{KnownSenders, Request};
 use flamelake_query_frontend::selection::ResolvedSelection;
 use flamelake_query_model::function_series::{FunctionSeriesPoint, FunctionSeriesResult};
 use flamelake_query_model::stack_filter::FrameGranularity;
+use flamelake_readings::function_table::FunctionCostTable;
 use flamelake_readings::reading::TimeSteps;
 use flamelake_readings::topic::ProfileCategory;
 use flamelake_rpc::large_answers::run_blocking;
@@ -154,9 +155,19 @@ impl KindProfiles<'_> {
     /// Chooses the functions to watch, by their costs in the last `minutes` of a grid.
     pub(super) async fn choose_functions(&self, grid: &Grid, minutes: usize) -> Result<BTreeSet<String>, StatusError> {
         let Some(recent) = grid.find_recent_time(minutes) else { return Ok(BTreeSet::new()) };
+        self.watch_functions(grid, recent, &|table| WatchList::new(grid, table)).await
+    }
+
+    /// Returns the functions that `to_list` chooses by their costs in the time `recent`, as far as the grid has room for them.
+    pub(super) async fn watch_functions(
+        &self,
+        grid: &Grid,
+        recent: TimeRange,
+        to_list: &(dyn Fn(&FunctionCostTable) -> WatchList + Sync),
+    ) -> Result<BTreeSet<String>, StatusError> {
         let choose = |request| async move {
             let (table, _charge) = self.during(recent).select_samples(&request)?.table(&FunctionSelector::All).await?;
-            let mut list = WatchList::new(grid, &table);
+            let mut list = to_list(&table);
             if list.is_too_long() {
                 let (table, _charge) =
                     self.during(grid.span).select_samples(&request)?.table(&FunctionSelector::All).await?;
@@ -258,15 +269,22 @@ impl KindProfiles<'_> {
         request: &Request,
         interval: &PodInterval,
     ) -> Result<(PodIntervalStacks, MemoryReservation), StatusError> {
-        let profiles = self.of_interval(interval);
-        let own = profiles.with_term("own").list_functions(request).await?;
-        let libraries = profiles.with_term("show=origin:library").list_functions(request).await?;
-        let (tree, charge) = profiles.select_samples(request)?.tree().await?;
+        self.of_interval(interval).read_selected_stacks(request, interval.total).await
+    }
+
+    /// Like [`Self::read_stacks`], for all selected profiles. `total` is the cost that they stand for.
+    pub(super) async fn read_selected_stacks(
+        &self,
+        request: &Request,
+        total: f64,
+    ) -> Result<(PodIntervalStacks, MemoryReservation), StatusError> {
+        let own = self.with_term("own").list_functions(request).await?;
+        let libraries = self.with_term("show=origin:library").list_functions(request).await?;
+        let (tree, charge) = self.select_samples(request)?.tree().await?;
         let tree = tree.into_integer_tree().tree;
-        let mut stacks =
-            PodIntervalStacks { tree, total: interval.total, own, libraries, ..PodIntervalStacks::default() };
+        let mut stacks = PodIntervalStacks { tree, total, own, libraries, ..PodIntervalStacks::default() };
         if stacks.lacks_own_code() {
-            let by_line = profiles.select_samples(request)?.refilter(|filter| {
+            let by_line = self.select_samples(request)?.refilter(|filter| {
                 Arc::make_mut(filter.stacks.get_or_insert_default()).granularity = FrameGranularity::Position;
             });
             let (table, _charge) = by_line.table(&FunctionSelector::All).await?;

@@ -50,6 +50,8 @@ pub(super) struct KindProfiles<'a> {
     pub(super) label_names: BTreeSet<String>,
     /// The labels that the request filters by, and that these profiles lack.
     pub(super) absent_labels: Vec<String>,
+    /// No range reaches beyond this time.
+    last_ms: i64,
 }
 
 /// What is known of a kind of measurement of one service. Unlike [`KindProfiles`], it can be kept from one request to the next.
@@ -75,6 +77,7 @@ impl KnownKind {
             is_cpu_time: self.is_cpu_time,
             label_names: self.label_names.clone(),
             absent_labels: Vec::new(),
+            last_ms: i64::MAX,
         }
     }
 }
@@ -206,6 +209,7 @@ impl Overviews {
             stacks: String::new(),
             label_names,
             absent_labels,
+            last_ms: i64::MAX,
         })
     }
 }
@@ -233,6 +237,7 @@ impl<'a> KindProfiles<'a> {
     /// Returns the same selection with another time range. If the new start is older than the look-back limit, the current start is kept.
     pub(super) fn within(&self, from_ms: i64, until_ms: i64) -> Self {
         let from_ms = if self.can_read(from_ms) { from_ms } else { self.range().0 };
+        let until_ms = until_ms.min(self.last_ms);
         let range = TimeRange::new(TimestampMs(from_ms), TimestampMs(until_ms)).unwrap_or(self.selection.range);
         Self { selection: Selection { range, ..self.selection.clone() }, ..self.clone() }
     }
@@ -240,6 +245,11 @@ impl<'a> KindProfiles<'a> {
     /// Returns the same selection for `span`. A profile that begins at the end of the span belongs to the next one.
     pub(super) fn during(&self, span: TimeRange) -> Self {
         self.within(span.from_ms, (span.until_ms - 1).max(span.from_ms))
+    }
+
+    /// Leaves out the profiles that begin at `until_ms` or later, also from queries that read whole minutes.
+    pub(super) fn ending_before(&self, until_ms: i64) -> Self {
+        Self { last_ms: until_ms - 1, ..self.clone() }
     }
 
     pub(super) fn without_label(&self, name: &str, value: &str) -> Result<Self, StatusError> {

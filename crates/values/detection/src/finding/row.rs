@@ -1,5 +1,7 @@
 //! The columns in which the terminal, MCP and Slack show a finding.
 
+use flamelake_readings::report::SourceFileLine;
+
 use super::{Finding, Harm};
 
 /// Says when a trouble showed: `since 14:05`, or `from 14:05 to 14:20` if it is over.
@@ -7,14 +9,24 @@ pub fn describe_period(since: &str, end: Option<&str>) -> String {
     end.map_or_else(|| format!("since {since}"), |end| format!("from {since} to {end}"))
 }
 
+/// Joins the frames of a call path, with the line of its `function`: `get_releases › release_json, app.py:34 › execute`. Without a
+/// path, it writes the function alone.
+pub fn write_path(path: &[String], function: &str, place: Option<&SourceFileLine>) -> String {
+    let place = place.map(ToString::to_string).unwrap_or_default();
+    let file_and_line = place.rsplit(['/', '\\']).next().unwrap_or_default();
+    let code = [function, file_and_line].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(", ");
+    if !path.iter().any(|frame| frame == function) {
+        return code;
+    }
+    let frames = path.iter().map(|frame| if frame == function { code.as_str() } else { frame.as_str() });
+    frames.collect::<Vec<_>>().join(" › ")
+}
+
 impl Finding {
     /// Returns the cause in one line: `releases · release_json, app.py:34 · CPU 0.58 → 1.6 cores per pod · since 14:05`. The caller formats
     /// the `title` and the times.
     pub fn write_row(&self, title: &str, format_time: impl Fn(i64) -> String) -> String {
-        let place = self.place.as_ref().map(ToString::to_string).unwrap_or_default();
-        let file_and_line = place.rsplit(['/', '\\']).next().unwrap_or_default();
-        let code =
-            [&self.function, file_and_line].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(", ");
+        let code = write_path(&self.path, &self.function, self.place.as_ref());
         let since = format!("{}{}", if self.is_onset_known { "" } else { "before " }, format_time(self.since_ms));
         let period = describe_period(&since, self.resolved_ms.map(format_time).as_deref());
         let harm = self.harm.filter(|_| self.resolved_ms.is_none());
@@ -25,8 +37,6 @@ impl Finding {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_readings::report::SourceFileLine;
-
     use super::*;
 
     #[test]
@@ -44,6 +54,9 @@ mod tests {
             finding.write_row("releases", time),
             "releases · release_json, app.py:34 · CPU 0.580 → 1.60 cores · since 14:05"
         );
+        let path = ["get_releases", "release_json", "execute"].map(str::to_owned).to_vec();
+        let row = Finding { path, ..finding.clone() }.write_row("releases", time);
+        assert!(row.starts_with("releases · get_releases › release_json, app.py:34 › execute · CPU"), "{row}");
         let harmful = Finding { harm: Some(Harm::PileUp), ..finding };
         assert!(harmful.write_row("releases", time).starts_with("releases · harm: requests pile up · release_json"));
         assert_eq!(

@@ -8,6 +8,8 @@ use super::stacks::{CallTree, Costs, FunctionId, Sides};
 
 /// A function is named as a caller or a holder from this share of an excess on. Smaller shares are mostly noise.
 const CALLER_SHARE_MIN: f64 = 0.1;
+/// A cause keeps this many of the functions that enclose it. The blame seldom moves further, and a finding stores their names.
+const ENCLOSING_MAX: usize = 16;
 
 /// The code that an incident is in.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,12 +22,16 @@ pub struct Cause {
     pub is_collector: bool,
     /// Below `function`: what the own code calls, and then the code in which the excess is spent.
     pub callees: Vec<String>,
+    /// Above `function`: the callers that also have half of the excess, the nearest first. Those of the runtime are left out.
+    pub enclosing: Vec<String>,
     /// The own functions that call the code with the excess, if none has half of it. The largest comes first.
     pub callers: Vec<String>,
     /// Where other requests wait for the pool or the lock that `function` holds.
     pub queue: Option<String>,
     /// The line of `function` in a program that was installed as a package.
     pub place: Option<SourceFileLine>,
+    /// Where the request entered, `function`, and where the excess is spent.
+    pub path: Vec<String>,
 }
 
 impl Cause {
@@ -100,14 +106,18 @@ impl<'a> Chain<'a> {
         named.dedup();
         let (function, below) = named.split_first()?;
         let is_shared = entry.is_some() && self.callers.iter().all(|(caller, _)| Some(*caller) != own);
+        let above = self.functions.iter().copied().rev().skip_while(|it| it != function).skip(1);
+        let enclosing = above.filter(|it| tree.functions[*it].origin != CodeOrigin::Runtime).take(ENCLOSING_MAX);
         let cause = Cause {
             function: name(*function),
+            enclosing: enclosing.map(name).collect(),
             is_own: own.is_some(),
             is_collector: false,
             callees: below.iter().copied().map(name).collect(),
             callers: self.list_callers_of(entry.filter(|_| is_shared)).map(name).collect(),
             queue: None,
             place: tree.functions[*function].place.clone(),
+            path: Vec::new(),
         };
         Some((*function, cause))
     }

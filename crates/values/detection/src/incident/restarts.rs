@@ -122,6 +122,7 @@ impl<'a> RestartSigns<'a> {
         let of_heap = loops.iter().find_map(|(breaks, life)| life.describe_memory(symptom, onset, breaks));
         Some(Verdict {
             pods: loops.iter().map(|(_, life)| life.id.name.clone()).filter(|name| !name.is_empty()).collect(),
+            last_break_ms: breaks().map(|it| self.main.to_span(it.minute..it.minute + 1).until_ms).max(),
             extent: self.main.to_extent(location, loops.len()),
             is_of_several: loops.len() > 1,
             ..of_heap.unwrap_or_else(|| Verdict::new(symptom, self.main, onset))

@@ -11,7 +11,9 @@ use super::subject::AlertSubject;
 /// A change that shows within this time still coincides with an alert. The pods of one service that fire within it share one answer.
 pub(crate) const FOLLOW_UP_MS: i64 = 15 * MINUTE_MS;
 /// A firing is ranked this many minutes after it was received. A trouble that is still unfolding shows mostly in the first ones.
-const RANKING_MINUTES: [i64; 4] = [0, 2, 5, 12];
+const RANKING_MINUTES: [i64; 5] = [0, 1, 2, 5, 12];
+/// An alert can be quicker than the agents' pushes. So an empty ranking counts only this long after the alert began.
+const EMPTY_AFTER_MS: i64 = MINUTE_MS;
 
 /// One alert of a team, from when it began to fire.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -86,12 +88,19 @@ impl FiringAlert {
         self.find_next_ranking_ms(now_ms).is_some_and(|at_ms| at_ms <= now_ms)
     }
 
+    pub(crate) fn has_answer(&self) -> bool {
+        let is_early =
+            |it: &ChangeRanking| it.changes.is_empty() && it.until_ms < self.find_since_ms() + EMPTY_AFTER_MS;
+        self.ranked_ms.is_some() && !self.ranking.as_ref().is_some_and(is_early)
+    }
+
     /// Keeps the first ranking, and a later one that begins with a change which the first has not named.
     pub(super) fn take_ranking(&mut self, new: &RankedFiring) {
         if self.is_revised || self.ranked_ms >= Some(new.at_ms) {
             return;
         }
-        let is_first = self.ranked_ms.replace(new.at_ms).is_none();
+        let is_first = !self.has_answer();
+        self.ranked_ms = Some(new.at_ms);
         let is_known = |change: &Change| self.ranking.iter().flat_map(|it| &it.changes).any(|it| it.is_like(change));
         let leading = new.ranking.as_ref().and_then(|ranking| ranking.changes.first());
         self.is_revised = !is_first && leading.is_some_and(|change| !is_known(change));

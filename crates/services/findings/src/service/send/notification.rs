@@ -41,7 +41,7 @@ pub(super) fn repeat_end_for_ms(is_failing: bool) -> i64 {
     if is_failing { EXPIRY_MS } else { END_REPEATED_MS }
 }
 
-/// Whether the trouble has paused, and its dismissal has ended only since then. It is news only if it returns.
+/// Whether the trouble has paused, and its dismissal has ended only during that pause. It is news only if it returns.
 fn was_hidden_until_recovery(stored: &StoredFinding) -> bool {
     let mut since_recovery = stored.finding.events.iter().rev().take_while(|it| it.kind != FindingEventKind::Resolved);
     stored.finding.resolved_ms.is_some() && since_recovery.any(|event| event.kind == FindingEventKind::Restored)
@@ -68,8 +68,7 @@ impl<'a> ReceiverView<'a> {
         let is_wanted = self.receiver.address.format == Format::Slack && self.receiver.filter.includes_answers();
         self.document.firings.iter().filter(move |firing| {
             let logged = firing.notification_log.get(&self.receiver.name);
-            let is_pending =
-                firing.ranked_ms.is_some() && logged.is_none_or(|was_revised| !was_revised && firing.is_revised);
+            let is_pending = firing.has_answer() && logged.is_none_or(|was_revised| !was_revised && firing.is_revised);
             is_wanted && is_pending && firing.is_worth_sending(self.now_ms)
         })
     }
