@@ -207,7 +207,8 @@ async fn write_verdicts(
             let finding = Box::pin(write_finding(evaluation.kinds, &badge, group[0])).await?;
             // The sentences state a duration, so they are written whenever the stored finding is read.
             let figures = group.iter().take(2).map(|verdict| verdict.to_figures()).collect();
-            let finding = Finding { summary: String::new(), figures, ..finding };
+            let enclosing = group[0].cause.enclosing.clone();
+            let finding = Finding { summary: String::new(), figures, enclosing, ..finding };
             incidents.push(IncidentVerdict { finding, badge: badge.kind, recovery: RecoveryTest::new(group[0]) });
         }
         note = note.or_else(|| current.first().map(|first| Badge::from_trouble(service, &[first])));

@@ -16,6 +16,7 @@ impl Finding {
         self.change = self.describe_change();
         // The check confirms an incident until some calm minutes have shown its end.
         self.seen_ms = self.seen_ms.min(self.resolved_ms.unwrap_or(i64::MAX));
+        self.enclosing.clear();
         self.write_summary();
         self.set_yearly_cost(prices);
     }

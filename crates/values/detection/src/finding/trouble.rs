@@ -55,11 +55,13 @@ pub struct Trouble<'a> {
     pub(crate) kind: TroubleKind,
     pub(crate) function: &'a str,
     pub(crate) callees: &'a [String],
+    pub(crate) enclosing: &'a [String],
     pub(crate) onset_ms: Option<i64>,
 }
 
 impl Trouble<'_> {
-    /// Whether both are one cost: one function is the other or its named callee, and the kind or the onset agrees too.
+    /// Whether both are one cost: one function is the other or its named callee, and the kind or the onset agrees too. If one is
+    /// further up the call path of the other, both the kind and the onset must agree.
     pub fn is_same(self, other: Trouble<'_>) -> bool {
         if !self.kind.is_excess() || !other.kind.is_excess() {
             return self.kind == other.kind;
@@ -67,7 +69,9 @@ impl Trouble<'_> {
         let onsets = self.onset_ms.zip(other.onset_ms);
         let began_together = onsets.is_some_and(|(own_ms, other_ms)| (own_ms - other_ms).abs() <= SAME_ONSET_MS);
         let is_same_code = self.names(other.function) || other.names(self.function);
-        is_same_code && (self.kind == other.kind || began_together)
+        let is_nested = self.is_within(other.function) || other.is_within(self.function);
+        let is_same_kind = self.kind == other.kind;
+        is_same_code && (is_same_kind || began_together) || is_nested && is_same_kind && began_together
     }
 
     /// Whether both have the very same kind and function.
@@ -87,6 +91,10 @@ impl Trouble<'_> {
         }
     }
 
+    fn is_within(self, function: &str) -> bool {
+        self.enclosing.iter().any(|caller| caller == function)
+    }
+
     fn names(self, function: &str) -> bool {
         self.function == function || self.callees.iter().any(|callee| callee == function)
     }
@@ -99,6 +107,7 @@ impl Finding {
             kind: self.trouble,
             function: &self.function,
             callees: &self.other_functions,
+            enclosing: &self.enclosing,
             onset_ms: self.is_onset_known.then_some(self.since_ms),
         }
     }
@@ -110,17 +119,21 @@ mod tests {
     use super::*;
 
     fn trouble(kind: TroubleKind, function: &str, minute: i64) -> Trouble<'_> {
-        Trouble { kind, function, callees: &[], onset_ms: Some(minute * MINUTE_MS) }
+        Trouble { kind, function, callees: &[], enclosing: &[], onset_ms: Some(minute * MINUTE_MS) }
     }
 
     #[test]
     fn two_functions_are_never_one_cost_because_they_rose_together() {
-        let known = Trouble { callees: &["compile".to_owned()], ..trouble(Cost, "parse", 0) };
+        let known =
+            Trouble { callees: &["compile".to_owned()], enclosing: &["serve".to_owned()], ..trouble(Cost, "parse", 0) };
         for (other, is_same) in [
             (trouble(Cost, "parse", 50), true),
             (trouble(Cost, "compile", 50), true),
             (trouble(Cost, "handle", 0), false),
             (trouble(Holding, "parse", 1), true),
+            (trouble(Cost, "serve", 2), true),
+            (trouble(Cost, "serve", 50), false),
+            (trouble(Holding, "serve", 0), false),
             (trouble(Cost, "render", 3), false),
             (trouble(Holding, "parse", 3), false),
             (trouble(Holding, "render", 0), false),

@@ -43,6 +43,9 @@ pub struct RecoveryTest {
     is_from_machines: bool,
     /// When the trouble becomes the new normal, unless the detector reports it again.
     normal_ms: Option<i64>,
+    /// The last restart that the detector has seen. The one measurement of the test may not show it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_break_ms: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -108,6 +111,7 @@ impl RecoveryTest {
             pods: verdict.pods.clone(),
             is_from_machines: verdict.is_from_machines,
             normal_ms: Some(verdict.span.until_ms + normal_after_ms),
+            last_break_ms: verdict.last_break_ms,
         }
     }
 
@@ -147,9 +151,11 @@ impl RecoveryTest {
             (Ending::NewNormal, _) => recent.until_ms,
             (_, Some(end_ms)) => end_ms,
             (Ending::PodsGone, None) => incident.seen_ms,
-            (Ending::Recovered, None) => recent.grid.map_or(incident.seen_ms, |grid| grid.span.from_ms),
+            (Ending::Recovered, None) => {
+                self.last_break_ms.or(recent.grid.map(|grid| grid.span.from_ms)).unwrap_or(incident.seen_ms)
+            }
         };
-        end_ms.max(incident.since_ms)
+        self.last_break_ms.into_iter().fold(end_ms.max(incident.since_ms), i64::max)
     }
 
     fn is_affected(&self, id: &PodId) -> bool {

@@ -47,6 +47,8 @@ pub struct Verdict {
     pub is_of_several: bool,
     /// From the onset to the moment that was judged.
     pub span: TimeRange,
+    /// For restarts, the end of the minute in which the profiles last went on after a break.
+    pub last_break_ms: Option<i64>,
     /// False if the trouble is older than the profiles that were read.
     pub is_onset_known: bool,
     /// Whether it goes on at the end of the range.
@@ -88,6 +90,7 @@ impl Verdict {
             dead_pods: grid.list_dead_pods(onset),
             is_of_several: false,
             span: grid.to_span(onset..grid.count_minutes()),
+            last_break_ms: None,
             is_onset_known: true,
             is_ongoing: true,
             is_spike: false,
@@ -160,6 +163,7 @@ impl Verdict {
             kind: self.trouble_kind(),
             function: &self.cause.function,
             callees: &self.cause.callees,
+            enclosing: &self.cause.enclosing,
             onset_ms: self.is_onset_known.then_some(self.span.from_ms),
         }
     }

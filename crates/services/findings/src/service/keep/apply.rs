@@ -48,6 +48,11 @@ impl FindingsDocument {
             let previous_end_ms = stored.finding.resolved_ms;
             return self.open(fault, previous_end_ms, now_ms);
         }
+        // Several parts of one call path can have a verdict in the same minute. The figures of one are enough.
+        let adds_harm = fault.finding.harm.is_some() && stored.finding.harm.is_none();
+        if how == Continuation::SameCost && fault.finding.seen_ms == stored.finding.seen_ms && !adds_harm {
+            return;
+        }
         let may_return = stored.has_ended(now_ms) && fault.finding.resolved_ms.is_none();
         stored.renew(fault, now_ms);
         if how == Continuation::Inherited {

@@ -175,8 +175,9 @@ impl FindingsDocument {
         for stored in &mut self.findings {
             let silences = self.silences.get_mut(&stored.finding.service).map(Vec::as_mut_slice).unwrap_or_default();
             let has_ended = stored.has_ended(now_ms);
-            for silence in silences.iter_mut().filter(|_| !has_ended) {
-                if silence.yield_to(&stored.finding) {
+            for silence in silences.iter_mut() {
+                silence.keep_with(stored);
+                if !has_ended && silence.yield_to(&stored.finding) {
                     stored.break_through(now_ms);
                 }
             }

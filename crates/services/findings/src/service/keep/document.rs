@@ -186,6 +186,10 @@ impl FindingsDocument {
         self.firings.retain(|firing| !is_dropped(firing.received_ms));
         self.incident_check.take_if(|check| is_dropped(check.until_ms));
         self.releases.retain(|stored| !is_dropped(stored.release.since_ms));
+        self.silences.retain(|_, silences| {
+            silences.retain(|silence| !silence.age_ms().is_some_and(&is_dropped));
+            !silences.is_empty()
+        });
         if let Some(history) = &mut self.history {
             history.days.retain(|day_ms| !is_dropped(*day_ms));
         }
@@ -222,7 +226,15 @@ impl FindingsDocument {
         let notes = self.incident_check.iter().filter(has_names).map(|check| check.until_ms);
         let firings = self.firings.iter().map(|firing| firing.received_ms);
         let days = self.history.iter().flat_map(|history| history.days.iter().copied());
-        self.findings.iter().map(StoredFinding::age_ms).chain(days).chain(releases).chain(notes).chain(firings)
+        let silences = self.silences.values().flatten().filter_map(Silence::age_ms);
+        self.findings
+            .iter()
+            .map(StoredFinding::age_ms)
+            .chain(days)
+            .chain(silences)
+            .chain(releases)
+            .chain(notes)
+            .chain(firings)
     }
 
     /// Counts the open findings that `is_counted` accepts. An incident that another finding explains does not count.

@@ -5,7 +5,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use flamelake_detection::finding::FindingKind;
+use flamelake_detection::finding::{Finding, FindingKind};
 use flamelake_model::DAY_MS;
 use serde::{Deserialize, Serialize};
 
@@ -80,7 +80,7 @@ impl StoredFinding {
     /// Leaves out what only checks and senders need.
     fn to_history_entry(&self) -> Self {
         Self {
-            finding: self.finding.clone(),
+            finding: Finding { enclosing: Vec::new(), ..self.finding.clone() },
             explained_by: self.explained_by.clone(),
             known_size: self.known_size.clone(),
             ends_ms: self.ends_ms,

@@ -10,7 +10,7 @@ pub(crate) enum Continuation {
     SameKey,
     /// Remove in 0.10.0: release 0.8.0 has stored the incident, and knew only a part of its environment.
     Inherited,
-    /// The detector now blames the callee or the caller of the incident's function, for the same cost.
+    /// The detector now blames a callee or a caller of the incident's function, for the same cost.
     SameCost,
 }
 

@@ -122,6 +122,8 @@ impl StoredFinding {
             new.other_functions.retain(|name| *name != new.function);
             new.other_functions.insert(0, named);
             new.place = old.place;
+            new.path = old.path;
+            new.enclosing = old.enclosing;
         }
         // A regression that reaches production needs another route, and so another alert.
         if !new.kind.is_incident() && new.labels != old.labels {

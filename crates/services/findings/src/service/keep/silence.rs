@@ -30,6 +30,8 @@ pub(super) struct Target {
     #[serde(flatten)]
     size: Size,
     has_harm: bool,
+    /// The timestamp of the key's newest episode. The silence expires with that episode, because it has the name of a service.
+    age_ms: i64,
     /// The id of the last episode that has broken through.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(super) broken_by: String,
@@ -46,6 +48,7 @@ impl Silence {
             episode: finding.id.clone(),
             size,
             has_harm: finding.harm.is_some(),
+            age_ms: stored.age_ms(),
             broken_by: String::new(),
         };
         Self { dismissal: dismissal.clone(), target: Some(target) }
@@ -53,6 +56,18 @@ impl Silence {
 
     pub(super) fn has_key(&self, key: &str) -> bool {
         self.target.as_ref().is_some_and(|target| target.key == key)
+    }
+
+    /// Returns the timestamp from which its retention period is counted. The silence of a service does not expire.
+    pub(super) fn age_ms(&self) -> Option<i64> {
+        self.target.as_ref().map(|target| target.age_ms)
+    }
+
+    /// Keeps the silence for as long as an episode of its key is retained.
+    pub(super) fn keep_with(&mut self, stored: &StoredFinding) {
+        if let Some(target) = self.target.as_mut().filter(|target| target.key == stored.finding.key) {
+            target.age_ms = target.age_ms.max(stored.age_ms());
+        }
     }
 
     /// Lets a running episode break through if it has new harm or is much larger. Returns whether it has just done so.

@@ -33,7 +33,7 @@ struct QueueGuard<'a> {
 }
 
 impl QueueGuard<'_> {
-    /// Takes the waiting changes. If there are none, the writer must end.
+    /// Takes the waiting changes. Returns `None` if the queue is empty, and the writer must then end.
     fn take_batch(&mut self) -> Option<(Vec<Change>, Vec<Reply>)> {
         let mut queues = self.queues.0.lock();
         let waiting = std::mem::take(queues.get_mut(self.life)?);

@@ -107,4 +107,10 @@ fn the_end_is_when_the_profiles_recovered() {
     assert_eq!(minutes_ago(&rise, &["9999999999"], Ending::NewNormal), 0);
     assert_eq!(minutes_ago(&report(Symptom::Silence, 9.0, 0.0), &["9......99."], Ending::Recovered), 3);
     assert_eq!(minutes_ago(&report(Symptom::Fall, 9.0, 0.0), &["0000000055"], Ending::Recovered), 2);
+    // A quick restart leaves no minute without profiles.
+    let restarts = report(Symptom::Breaks(Restarts { count: 3, are_certain: true, is_out_of_memory: false }), 0.0, 0.0);
+    for minutes in [4, 25] {
+        let restarts = Verdict { last_break_ms: Some(-minutes * MINUTE_MS), ..restarts.clone() };
+        assert_eq!(minutes_ago(&restarts, &["1111111111"], Ending::Recovered), minutes);
+    }
 }
