@@ -116,7 +116,9 @@ impl<'a> RestoreRequest<'a> {
                     Box::pin(run.restore_named()).await
                 }
             };
-            self.with_lease(Box::pin(self.with_run(restore))).await
+            let counts = self.with_lease(Box::pin(self.with_run(restore))).await?;
+            self.storage.catalog.record_restored_format().await?;
+            Ok(counts)
         })
     }
 

@@ -21,8 +21,8 @@ use serde_json::{Value, json};
 
 use crate::members::MemberRequest;
 use crate::plans::parse_plan_name;
+use crate::put_mode::PutMode;
 use crate::service::AdminService;
-use crate::tenants::PutMode;
 use crate::tokens::Caller;
 use crate::usage::{Grouping, Month, ReportAudience, ReportedTenants, add_up_tenants};
 

@@ -18,6 +18,7 @@ mod accounts;
 mod service;
 mod members;
 mod limit_changes;
+mod put_mode;
 mod tenants;
 mod plans;
 mod known_tenants;

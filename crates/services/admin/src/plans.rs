@@ -5,9 +5,9 @@ use flamelake_wire::billing::{Plan, PlanPatch};
 
 use crate::directory::State;
 use crate::limit_changes::LimitChanges;
+use crate::put_mode::PutMode;
 use crate::records::{AssignedPlan, LimitTexts, Records, TenantRecord};
 use crate::service::AdminService;
-use crate::tenants::PutMode;
 
 const PLANS_MAX: usize = 1000;
 const NAME_BYTES_MAX: usize = 64;

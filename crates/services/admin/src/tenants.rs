@@ -15,6 +15,7 @@ use crate::directory::{ALL_TENANTS, State};
 use crate::limit_changes::LimitChanges;
 use crate::members::MemberRequest;
 use crate::plans::parse_plan_name;
+use crate::put_mode::PutMode;
 use crate::records::{Records, TenantRecord};
 use crate::service::AdminService;
 
@@ -23,28 +24,6 @@ const TITLE_BYTES_MAX: usize = 200;
 const GRACE_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
 /// How long after a refused push the tenant list shows the reason in `refused_now`.
 const REFUSED_MS: i64 = 5 * MINUTE_MS;
-
-/// How a request combines the given values with the existing record of a tenant or plan.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum PutMode {
-    /// Changes only the settings that the request contains, so that two operators do not overwrite each other's changes.
-    Patch,
-    /// Creates the tenant if it does not exist. Settings that the request omits stay unchanged.
-    Create,
-    /// Creates the tenant if it does not exist. Settings that the request omits are reset.
-    Replace,
-}
-
-impl PutMode {
-    /// The word for the audit trail.
-    pub(crate) fn verb(self) -> &'static str {
-        match self {
-            Self::Patch => "set",
-            Self::Create => "create",
-            Self::Replace => "create or replace",
-        }
-    }
-}
 
 type Edit<'a> = dyn Fn(&mut TenantRecord, &Records) -> Result<(), StatusError> + Sync + 'a;
 

@@ -40,4 +40,14 @@ impl CatalogStore {
         inner.upgrade.record_stored_format(BLOCK_VERSION_WITH_SIZES);
         Ok(true)
     }
+
+    /// Records the switch if this store has read or written a catalog in format 4. After a restore, servers then store sizes from their
+    /// first push on, and not only once they have come across such a catalog.
+    #[boxed]
+    pub async fn record_restored_format(&self) -> Result<(), CatalogError> {
+        if self.uses_format_4() {
+            self.inner.bucket.put(FORMAT_4_MARKER, Vec::new().into()).await?;
+        }
+        Ok(())
+    }
 }

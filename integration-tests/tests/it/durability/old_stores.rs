@@ -103,8 +103,12 @@ fn format_of(server: &Server) -> anyhow::Result<u32> {
 #[tokio::test]
 async fn rows_that_are_only_in_a_log_keep_a_rollback_possible() -> anyhow::Result<()> {
     for log in ["log.url=bucket", "log.url="] {
-        let mut server = Server::start(ServerOptions::new().multitenant().flag(log)).await?;
+        // The first run plays the earlier release.
+        let mut server = Server::prepare(ServerOptions::new().multitenant().flag(log))?;
+        server.set_flags(&["catalog.format-max=1".to_owned()]);
+        server.launch().await?;
         push_cpu(&server.tenant("team-a"), "shop", "main;work 1", now_ns()).await?;
+        server.set_flags(&[]);
         server.kill_and_restart().await?;
         server.flush().await?;
         ensure!(format_of(&server)? == 1, "{log}");

@@ -30,7 +30,8 @@ const EVICTED_FOR_DISK: &str = "flamelake_compactor_blocks_evicted_for_disk_tota
 fn options() -> ServerOptions {
     // Without merges, each block holds one day.
     let flags = ["findings.enabled=false", "compactor.cleanup-interval=200ms", "compactor.compaction-interval=1h"];
-    options_for_old_profiles().multitenant().flags(flags)
+    // Each start runs one round of merges. Below format 4, a restart waits for `catalog.upgrade-delay` again, and joins no days to weeks.
+    options_for_old_profiles().multitenant().flags(flags).flag("catalog.format-max=3")
 }
 
 fn days_ago_ns(days: i64) -> i64 {

@@ -170,6 +170,17 @@ impl World {
         Ok(())
     }
 
+    async fn wait_for_expiry(&mut self) -> anyhow::Result<()> {
+        wait_until("the retention", async || {
+            let mut expired = 0.0;
+            for name in ["b1", "b2"] {
+                expired += self.cluster.server(name).metric("flamelake_compactor_blocks_expired_total").await?;
+            }
+            Ok(expired > 0.0)
+        })
+        .await
+    }
+
     /// Pushes for initech until it is warned, and then until both distributors refuse it.
     async fn use_up_quota(&self) -> anyhow::Result<()> {
         let Self { agents, root, .. } = self;
@@ -208,9 +219,11 @@ async fn a_month_of_three_customers_is_billed_exactly_and_stays_closed() -> anyh
         world.root.admin(&words)?;
     }
     world.push_through_kills(&["f1", "i1"]).await?;
+    world.agents.expect_billed(&world.root.admin("usage")?)?;
 
     // On the last day of the month, globex's first profiles have expired. They stay on the bill.
     world.go_to_day(-day_of_month).await?;
+    world.wait_for_expiry().await?;
     world.push_through_kills(&["i2", "f2"]).await?;
     world.use_up_quota().await?;
     world.agents.expect_billed(&world.root.admin("usage")?)?;
@@ -232,6 +245,13 @@ async fn a_month_of_three_customers_is_billed_exactly_and_stays_closed() -> anyh
     // The new month returns the quota. Backdated profiles are on its bill.
     world.agents.ledger.lock().clear();
     world.push_through_kills(&["b2"]).await?;
+    wait_until("the quota's new total", async || {
+        Ok(world.root.admin("tenants show initech")?["quota_used_bytes"]
+            .as_u64()
+            .is_some_and(|used| used < QUOTA_BYTES))
+    })
+    .await?;
+    ensure!(world.agents.push_once("initech", 0).await?);
     let late_bytes = world.agents.push_twice("acme", 3).await? + world.agents.push_twice("acme", 26).await?;
     let open = world.root.admin("usage")?;
     world.agents.expect_billed(&open)?;

@@ -34,6 +34,7 @@ async fn a_plan_changes_all_its_tenants_and_outlasts_a_restore() -> anyhow::Resu
     ] {
         root.expect_refusal(&format!("admin {words}"), why)?;
     }
+    let billed = root.admin("usage")?[0]["bytes"].as_u64().context("bytes")?;
     let closed = root.admin("usage --month 2020-01 --close")?;
 
     server.stop().await?;
@@ -41,11 +42,14 @@ async fn a_plan_changes_all_its_tenants_and_outlasts_a_restore() -> anyhow::Resu
     root.run(&format!("admin backup {places}"))?;
     std::fs::remove_dir_all(server.data_folder())?;
     root.run(&format!("admin restore {places}"))?;
+    ensure!(server.data_folder().join("cluster/format-4").exists(), "the first push must be stored with its size");
     server.launch().await?;
     for (tenant, expected) in [("acme", "180d by plan"), ("globex", "45d by api"), ("initech", "30d by default")] {
         ensure!(limit_of(&root, tenant, "retention_period")? == expected, "{tenant}");
     }
     ensure!(closed == json!([]) && root.get("/api/v1/admin/usage?month=2020-01").await?["closed_at_ms"].is_i64());
+
+    ensure!(root.admin("usage")?[0]["bytes"] == billed, "a restore bills nothing again");
 
     root.admin("tenants set acme --plan=")?;
     ensure!(limit_of(&root, "acme", "retention_period")? == "30d by default");
