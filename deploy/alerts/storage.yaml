@@ -38,20 +38,25 @@ groups:
           summary: 'One request in a hundred to the bucket takes longer than 2.5 s.'
           runbook_url: docs/runbooks/storage.md#flamelakebucketslow
       - alert: FlamelakeBlockDamaged
-        expr: sum by (namespace) (increase(flamelake_store_gateway_blocks_set_aside_total[15m])) > 0
+        # A tenant's series appears with its first count, which `increase` does not see.
+        expr: |-
+          sum by (namespace, tenant) (
+            increase(flamelake_store_gateway_blocks_set_aside_total[15m]) > 0
+              or (flamelake_store_gateway_blocks_set_aside_total{tenant!=""} > 0 unless flamelake_store_gateway_blocks_set_aside_total offset 15m)
+          )
         labels: {severity: critical}
         annotations:
-          summary: 'A block is damaged, and query results leave it out.'
+          summary: 'A block{{ with $labels.tenant }} of tenant {{ . }}{{ end }} is damaged. Queries that need it fail, or leave it out if querier.partial-results is set.'
           runbook_url: docs/runbooks/storage.md#flamelakeblockdamaged
       - alert: FlamelakeBlocksMissing
         # Blocks are missed only while they are queried. So this asks for misses now and ten minutes ago, and not for misses all the time.
         expr: |-
-          sum by (namespace) (increase(flamelake_store_gateway_blocks_missing_total[2m])) > 0
-            and sum by (namespace) (increase(flamelake_store_gateway_blocks_missing_total[15m])) > 5
-            and sum by (namespace) (increase(flamelake_store_gateway_blocks_missing_total[15m] offset 10m)) > 0
+          sum by (namespace, tenant) (increase(flamelake_store_gateway_blocks_missing_total[2m])) > 0
+            and sum by (namespace, tenant) (increase(flamelake_store_gateway_blocks_missing_total[15m])) > 5
+            and sum by (namespace, tenant) (increase(flamelake_store_gateway_blocks_missing_total[15m] offset 10m)) > 0
         labels: {severity: warning}
         annotations:
-          summary: 'Blocks that the catalog lists do not exist.'
+          summary: 'Blocks that the catalog{{ with $labels.tenant }} of tenant {{ . }}{{ end }} lists do not exist.'
           runbook_url: docs/runbooks/storage.md#flamelakeblocksmissing
       - alert: FlamelakeCatalogDamaged
         expr: max by (namespace, tenant) (flamelake_catalog_damaged_objects_total) > 0

@@ -8,7 +8,7 @@ groups:
         for: 15m
         labels: {severity: critical}
         annotations:
-          summary: 'An ingester cannot write blocks: its memory and its log fill up until pushes are refused.'
+          summary: 'An ingester cannot write blocks{{ with $labels.tenant }} of tenant {{ . }}{{ end }}: its memory and its log fill up until pushes are refused.'
           runbook_url: docs/runbooks/pushes.md#flamelakeflushfailing
       - alert: FlamelakeRowsOld
         expr: flamelake_ingester_oldest_unflushed_seconds > 3600

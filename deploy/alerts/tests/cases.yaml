@@ -307,8 +307,9 @@ FlamelakeLogsSealed:
   silent: [{'flamelake_ingester_logs_reopened_total{instance="a"}': '0x10 1x50'}]
 FlamelakeFlushFailing:
   at: 40m
-  fires: {'flamelake_ingester_flush_failing_tenants{instance="a"}': '1x60'}
-  labels: {instance: a}
+  fires: {'flamelake_ingester_flush_failing_tenants{instance="a", tenant="acme"}': '1x60'}
+  labels: {instance: a, tenant: acme}
+  annotations: {summary: 'An ingester cannot write blocks of tenant acme: its memory and its log fill up until pushes are refused.'}
   silent:
     - {'flamelake_ingester_flush_failing_tenants{instance="a"}': '0x60'}
     - # the bucket was away for three minutes, a quarter of an hour ago
@@ -441,14 +442,19 @@ FlamelakeBucketSlow:
 FlamelakeBlockDamaged:
   event: 15m
   at: 10m
-  fires: {'flamelake_store_gateway_blocks_set_aside_total{namespace="p", instance="a"}': '0 0 0 0 0 1x30'}
-  labels: {namespace: p}
+  fires: {'flamelake_store_gateway_blocks_set_aside_total{namespace="p", instance="a", tenant="acme"}': '0 0 0 0 0 1x30'}
+  also_fires:
+    - # a single query has met the damage, so the series begins with 1
+      {'flamelake_store_gateway_blocks_set_aside_total{namespace="p", instance="a", tenant="acme"}': '_x5 1x30'}
+  labels: {namespace: p, tenant: acme}
+  annotations: {summary: 'A block of tenant acme is damaged. Queries that need it fail, or leave it out if querier.partial-results is set.'}
   silent: [{'flamelake_store_gateway_blocks_set_aside_total{namespace="p", instance="a"}': '1x30'}]
 FlamelakeBlocksMissing:
   healthy: {'flamelake_store_gateway_blocks_missing_total{namespace="p", instance="a"}': '0x60'}
   at: 30m
-  fires: {'flamelake_store_gateway_blocks_missing_total{namespace="p", instance="a"}': '0+1x60'}
-  labels: {namespace: p}
+  fires: {'flamelake_store_gateway_blocks_missing_total{namespace="p", instance="a", tenant="acme"}': '0+1x60'}
+  labels: {namespace: p, tenant: acme}
+  annotations: {summary: 'Blocks that the catalog of tenant acme lists do not exist.'}
   silent:
     - # a query that raced the sweeper is planned again
       {'flamelake_store_gateway_blocks_missing_total{namespace="p", instance="a"}': '0x20 1x40'}

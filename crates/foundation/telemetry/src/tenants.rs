@@ -11,10 +11,11 @@ const USAGE_GROUP: &str = "usage_group";
 /// The label value for all tenants that are not listed by name.
 pub const OTHER_TENANTS_LABEL_VALUE: &str = "other";
 /// The gauges that count problems. Their alerts must fire even if the tenant is hidden. Other gauges, such as limits, have no useful sum.
-const SUMMED_GAUGES: [&str; 3] = [
+const SUMMED_GAUGES: [&str; 4] = [
     "flamelake_compactor_blocks_aside",
     "flamelake_compactor_blocks_kept",
     "flamelake_compactor_sudden_expiry_tenants",
+    "flamelake_ingester_flush_failing_tenants",
 ];
 
 /// Sums the counters, histograms and [`SUMMED_GAUGES`] of hidden tenants under the tenant [`OTHER_TENANTS_LABEL_VALUE`], and drops their

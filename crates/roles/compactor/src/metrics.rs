@@ -1,10 +1,7 @@
 //! The metrics of the compactor.
 
-use std::collections::HashMap;
-
 use flamelake_model::TenantId;
 use flamelake_runtime::metrics::exponential_buckets;
-use prometheus::core::Collector as _;
 use prometheus::{IntCounter, IntGaugeVec};
 
 use crate::merge::MergeCounts;
@@ -79,46 +76,14 @@ impl Metrics {
     }
 }
 
-/// Replaces all values of a gauge of problems. Only affected tenants have a series. If all are well, one series has the value 0 and an
-/// empty label.
+/// Replaces all values of a gauge of problems. The first 1,000 affected tenants get their own series.
 pub(crate) fn set_by_tenant(gauge: &IntGaugeVec, counts: impl IntoIterator<Item = (TenantId, usize)>) {
-    let affected = counts.into_iter().filter(|(_, count)| *count > 0);
-    let mut counts: HashMap<String, usize> = affected.map(|(tenant, count)| (tenant.to_string(), count)).collect();
-    if counts.is_empty() {
-        counts.insert(String::new(), 0);
-    }
-    for (tenant, count) in &counts {
-        gauge.with_label_values(&[tenant]).set(i64::try_from(*count).unwrap_or(i64::MAX));
-    }
-    // Resetting the whole gauge would let a scrape miss a tenant, which would resolve its alert.
-    for family in gauge.collect() {
-        let labels = family.get_metric().iter().flat_map(|series| series.get_label());
-        for label in labels.filter(|label| !counts.contains_key(label.value())) {
-            gauge.remove_label_values(&[label.value()]).ok();
-        }
-    }
+    flamelake_telemetry::set_problems_by_tenant(gauge, 1000, counts);
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_gauge_names_its_tenants_while_their_problems_last() {
-        let gauge = Metrics::register(&prometheus::Registry::new()).sudden_expiries;
-        for (counts, expected) in
-            [(vec![("a", 1), ("b", 2)], "a=1 b=2"), (vec![("a", 0), ("c", 1)], "c=1"), (vec![], "=0")]
-        {
-            set_by_tenant(&gauge, counts.iter().map(|(name, count)| (TenantId::parse(name).unwrap(), *count)));
-            let family = gauge.collect().remove(0);
-            let show = |series: &prometheus::proto::Metric| {
-                format!("{}={}", series.get_label()[0].value(), series.get_gauge().get_value())
-            };
-            let mut shown: Vec<_> = family.get_metric().iter().map(show).collect();
-            shown.sort();
-            assert_eq!(shown.join(" "), expected);
-        }
-    }
 
     #[test]
     fn a_good_round_resets_the_failed_rounds() {

@@ -21,6 +21,8 @@ use crate::small_heads::{DeferralBudget, limit_to_current_day, may_hold_duplicat
 /// Maximum number of tenants that one round flushes to free memory. The same limit applies separately to flushes for other reasons, such as
 /// age. This keeps rounds short, so that thousands of due tenants cannot delay the reaction to low memory.
 const ROUND_TENANTS_MAX: usize = 256;
+/// When the bucket is down, all tenants fail, and each named one raises an alert.
+const FAILING_TENANTS_NAMED_MAX: usize = 20;
 
 /// A tenant with rows that are not in a committed block.
 struct Backlog {
@@ -50,8 +52,9 @@ pub(crate) async fn flush_due(shared: &Arc<IngesterState>) -> bool {
     let oldest =
         backlogs.iter().filter(|backlog| !backlog.is_waiting).map(|backlog| backlog.age).max().unwrap_or_default();
     shared.metrics.oldest_unflushed_seconds.set(oldest.as_secs() as i64);
-    let failing = backlogs.iter().filter(|backlog| backlog.head.retry.lock().has_failed()).count();
-    shared.metrics.failing_tenants.set(failing as i64);
+    let failing = backlogs.iter().filter(|backlog| backlog.head.retry.lock().has_failed());
+    let failing = failing.map(|backlog| (backlog.head.tenant.clone(), 1));
+    flamelake_telemetry::set_problems_by_tenant(&shared.metrics.failing_tenants, FAILING_TENANTS_NAMED_MAX, failing);
     backlogs.retain(|backlog| now >= backlog.head.retry.lock().not_before);
     let mut due = take_largest(&mut backlogs, excess);
     let for_memory: BTreeSet<TenantId> = due.iter().map(|head| head.tenant.clone()).collect();

@@ -36,8 +36,9 @@ flamelake_runtime::metrics! {
         flushes_total: IntCounter = "flamelake_ingester_flushes_total", "Blocks written from rows in memory.";
         flush_failures_total: IntCounter = "flamelake_ingester_flush_failures_total",
             "Failed attempts to write rows into a block. They are repeated.";
-        failing_tenants: IntGauge = "flamelake_ingester_flush_failing_tenants",
-            "Tenants whose last attempt to write rows into a block has failed.";
+        failing_tenants: IntGaugeVec = "flamelake_ingester_flush_failing_tenants",
+            "Tenants whose last attempt to write rows into a block has failed. The first 20 are named, and further ones count as `other`.",
+            &["tenant"];
         flush_seconds: Histogram = "flamelake_ingester_flush_seconds", "Time to write the rows of a tenant into a block and commit it.",
             buckets exponential_buckets(0.005, 4.0, 8);
         oldest_unflushed_seconds: IntGauge = "flamelake_ingester_oldest_unflushed_seconds",

@@ -5,9 +5,9 @@ flamelake_runtime::metrics! {
         query_seconds: Histogram = "flamelake_store_gateway_query_seconds", "Time to answer a query for blocks, including failed ones.";
         blocks_read: IntCounter = "flamelake_store_gateway_blocks_read_total", "Blocks read for queries.";
         blocks_opened: IntCounter = "flamelake_store_gateway_blocks_opened_total", "Blocks opened because they were not in the cache.";
-        blocks_excluded: IntCounter = "flamelake_store_gateway_blocks_set_aside_total", "Answers that left out a damaged block.";
-        blocks_missing: IntCounter = "flamelake_store_gateway_blocks_missing_total",
-            "Queries refused because a requested block does not exist.";
+        blocks_excluded: IntCounterVec = "flamelake_store_gateway_blocks_set_aside_total", "Answers that left out a damaged block.", &["tenant"];
+        blocks_missing: IntCounterVec = "flamelake_store_gateway_blocks_missing_total",
+            "Queries refused because a requested block does not exist.", &["tenant"];
         samples: IntCounter = "flamelake_store_gateway_samples_total", "Samples read for queries.";
         cache_bytes: IntGauge = "flamelake_store_gateway_cache_bytes", "Memory used by blocks that are kept open between queries.";
         result_cache_bytes: IntGauge = "flamelake_store_gateway_result_cache_bytes",

@@ -258,12 +258,12 @@ impl BlockRead {
             ProfileSourceError::Status(status) => Err(status),
             // The compactor may have replaced the block since the query was planned. This error makes the querier plan again.
             ProfileSourceError::Damaged { name, reason, missing: true } if !exclude_missing => {
-                shared.metrics.blocks_missing.inc();
+                shared.metrics.blocks_missing.with_label_values(&[tenant.as_str()]).inc();
                 shared.cache.evict(tenant, block).await;
                 Err(StatusError::from_error_with_code(&StoreGatewayError::Missing { block: name, reason }))
             }
             ProfileSourceError::Damaged { name, reason, missing: _ } => {
-                shared.metrics.blocks_excluded.inc();
+                shared.metrics.blocks_excluded.with_label_values(&[tenant.as_str()]).inc();
                 shared.cache.evict(tenant, block).await;
                 // Log the warning once per block, not for every query that reads the block.
                 if shared.record_damage(tenant, block) {

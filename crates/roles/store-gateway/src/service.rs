@@ -63,6 +63,10 @@ impl StoreGateway {
     /// Creates a store-gateway and registers its metrics.
     pub fn new(config: StoreGatewayConfig, deps: StoreGatewayDeps) -> Self {
         let metrics = Metrics::register(&deps.registry);
+        // The series without a tenant stays 0, so that a sum over all tenants always has a value.
+        for counter in [&metrics.blocks_excluded, &metrics.blocks_missing] {
+            flamelake_runtime::metrics::init_counters_to_zero(counter, &[""]);
+        }
         let block_bytes = size_block_cache(config.cache_bytes_max.0);
         let result_bytes = config.cache_bytes_max.0 - block_bytes;
         let answers = AnswerCache::new(result_bytes);

@@ -94,8 +94,7 @@ impl World {
     fn metric(&self, name: &str) -> f64 {
         let name = format!("flamelake_store_gateway_{name}");
         let family = self.registry.gather().into_iter().find(|family| family.name() == name).unwrap();
-        let metric = &family.get_metric()[0];
-        metric.get_counter().get_value() + metric.get_gauge().get_value()
+        family.get_metric().iter().map(|series| series.get_counter().get_value() + series.get_gauge().get_value()).sum()
     }
 }
 

@@ -78,7 +78,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         ],
         "ingester" => &[
             "api", "block", "catalog", "config", "debuginfo", "journal", "model", "object-storage", "pprof", "query-engine", "query-model",
-            "rpc", "runtime", "symbols",
+            "rpc", "runtime", "symbols", "telemetry",
         ],
         "store-gateway" => &[
             "api", "block", "call-tree", "config", "debuginfo", "model", "object-storage", "query-engine", "query-model", "rpc", "runtime",
@@ -86,7 +86,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "querier" => &["api", "call-tree", "catalog", "config", "model", "pprof", "query-model", "rpc", "runtime", "telemetry", "wire"],
         "compactor" => &[
             "api", "block", "catalog", "config", "model", "object-storage", "query-engine", "query-model", "readings", "rpc", "runtime",
-            "symbols", "wire",
+            "symbols", "telemetry", "wire",
         ],
         // The `clients` layer uses only the public API.
         "client" => &[
