@@ -92,6 +92,9 @@ async fn append_once(shared: &Arc<IngesterState>, request: AppendRequest) -> Res
     if shared.stopping.is_cancelled() {
         return Err(to_status(IngesterError::ShuttingDown));
     }
+    if shared.bucket.is_key_refused(&request.tenant) {
+        return Err(to_status(IngesterError::KeyRefused));
+    }
     let bytes: u64 = request.frames.iter().map(|frame| frame.encoded.len() as u64).sum();
     shared.bucket.check_free_space_for_push(bytes).map_err(|error| StatusError::from_error_with_code(&error))?;
     let head = unless_bucket_fails(shared, shared.open_tenant(&request.tenant)).await.map_err(to_status)?;

@@ -58,6 +58,11 @@ pub enum IngesterError {
     /// A push needs the tenant's catalog, and the bucket is known to be failing.
     #[error("the server cannot reach its object store: try again later")]
     BucketFailing,
+    /// The object store refuses the tenant's own encryption key.
+    #[error(
+        "the tenant's encryption key cannot be used, so new profiles are refused: enable the key, or ask the operator to correct s3_sse_kms_key_id. Pushes then resume automatically"
+    )]
+    KeyRefused,
     /// The process is stopping.
     #[error("the ingester is shutting down: push to another ingester, or retry after the restart")]
     ShuttingDown,
@@ -121,6 +126,8 @@ impl HasErrorCode for IngesterError {
             Self::HeadFull { .. } | Self::TooManyTenants { .. } | Self::LogTooLarge { .. } => {
                 ErrorCode::ResourceExhausted
             }
+            // The server has not failed, and the client should push again later.
+            Self::KeyRefused => ErrorCode::ResourceExhausted,
             Self::LogUnreachable { .. } => ErrorCode::Unimplemented,
             Self::FirstPush(error) => error.code,
             // This error code tells the distributor that the profiles were certainly not stored, so it can try another ingester.

@@ -10,7 +10,7 @@ use flamelake_block::meta::{BlockMeta, WriteAheadLogRange};
 use flamelake_block::writer::{FinishedBlock, block_folder};
 use flamelake_catalog::{CatalogCommitOutcome, CatalogError, CatalogState, Commit};
 use flamelake_model::{ErrorCode, HasErrorCode as _, TenantId};
-use flamelake_object_storage::SpacePurpose;
+use flamelake_object_storage::{Bucket, SpacePurpose};
 use futures::future::try_join_all;
 use tracing::field::Empty;
 use tracing::{Instrument as _, Span, debug, info, warn};
@@ -79,6 +79,7 @@ async fn commit_blocks(
 ) -> Result<FlushOutcome, IngesterError> {
     let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
     let mut generations = generations.to_vec();
+    let mut bucket = shared.bucket.clone();
     for _ in 0..COMMIT_ATTEMPTS_MAX {
         // If the rows come from several write-ahead logs, another ingester may already have flushed one of those logs. Overlooking its
         // commit would duplicate rows in the new block. A normal load of the catalog stops at the first missing commit, and could overlook
@@ -101,7 +102,15 @@ async fn commit_blocks(
         }
         let ranges = log_ranges(&generations, &state);
         let blocks = encode(shared, tenant, &state, &generations).await?;
-        upload_all(shared, tenant, &blocks).await?;
+        if let Err(error) = upload_all(shared, &bucket, tenant, &blocks).await {
+            if !bucket.detect_refused_key(tenant).await {
+                return Err(error);
+            }
+            // These rows are acknowledged, and the log of all tenants cannot shrink until they are in blocks. So they get the bucket's own
+            // key, which they also have in the log. The blocks are built again, so that a late delete of their files cannot hit them.
+            bucket = bucket.without_tenant_keys();
+            continue;
+        }
         let add: Vec<Arc<BlockMeta>> = blocks.into_iter().map(|block| Arc::new(block.meta)).collect();
         let ids = add.iter().map(|meta| meta.ulid.to_string()).collect::<Vec<_>>().join(" ");
         let bytes: u64 = add.iter().map(|meta| meta.bytes).sum();
@@ -164,7 +173,12 @@ async fn encode(
 }
 
 /// Uploads the blocks. `block.json` is written last, because it marks a block as complete.
-async fn upload_all(shared: &IngesterState, tenant: &TenantId, blocks: &[FinishedBlock]) -> Result<(), IngesterError> {
+async fn upload_all(
+    shared: &IngesterState,
+    bucket: &Bucket,
+    tenant: &TenantId,
+    blocks: &[FinishedBlock],
+) -> Result<(), IngesterError> {
     let failed = |source| IngesterError::Upload { tenant: tenant.clone(), source };
     let check_free_space = |bytes| shared.bucket.check_free_space_for_block(bytes, SpacePurpose::Addition);
     check_free_space(blocks.iter().map(|block| block.meta.bytes).sum()).map_err(failed)?;
@@ -173,7 +187,7 @@ async fn upload_all(shared: &IngesterState, tenant: &TenantId, blocks: &[Finishe
         let Some((description, tables)) = block.files.split_last() else { continue };
         let put = |(file, bytes): &(String, Bytes)| {
             let key = format!("{folder}{file}");
-            let bucket = shared.bucket.clone();
+            let bucket = bucket.clone();
             let bytes = bytes.clone();
             async move { bucket.put(&key, bytes).await }
         };

@@ -53,7 +53,9 @@ pub(crate) async fn flush_due(shared: &Arc<IngesterState>) -> bool {
         backlogs.iter().filter(|backlog| !backlog.is_waiting).map(|backlog| backlog.age).max().unwrap_or_default();
     shared.metrics.oldest_unflushed_seconds.set(oldest.as_secs() as i64);
     let failing = backlogs.iter().filter(|backlog| backlog.head.retry.lock().has_failed());
-    let failing = failing.map(|backlog| (backlog.head.tenant.clone(), 1));
+    let mut tenants = shared.bucket.list_refused_keys();
+    tenants.extend(failing.map(|backlog| backlog.head.tenant.clone()));
+    let failing = tenants.into_iter().map(|tenant| (tenant, 1));
     flamelake_telemetry::set_problems_by_tenant(&shared.metrics.failing_tenants, FAILING_TENANTS_NAMED_MAX, failing);
     backlogs.retain(|backlog| now >= backlog.head.retry.lock().not_before);
     let mut due = take_largest(&mut backlogs, excess);

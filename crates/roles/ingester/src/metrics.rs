@@ -37,7 +37,7 @@ flamelake_runtime::metrics! {
         flush_failures_total: IntCounter = "flamelake_ingester_flush_failures_total",
             "Failed attempts to write rows into a block. They are repeated.";
         failing_tenants: IntGaugeVec = "flamelake_ingester_flush_failing_tenants",
-            "Tenants whose last attempt to write rows into a block has failed. The first 20 are named, and further ones count as `other`.",
+            "Tenants whose last attempt to write rows into a block has failed, or whose encryption key is refused. The first 20 are named, and further ones count as `other`.",
             &["tenant"];
         flush_seconds: Histogram = "flamelake_ingester_flush_seconds", "Time to write the rows of a tenant into a block and commit it.",
             buckets exponential_buckets(0.005, 4.0, 8);

@@ -31,7 +31,7 @@ use tokio::sync::Semaphore;
 
 use self::arbiter::ConcurrentWriteArbiter;
 use self::credentials::CredentialRenewal;
-use self::encryption::TenantKeySource;
+use self::encryption::TenantKeyState;
 use self::health::BucketHealth;
 use self::local_cache::ObjectDiskCache;
 use self::size_limit::SizeLedger;
@@ -137,7 +137,7 @@ struct Inner {
     disk: Option<Arc<Disk>>,
     sizes: Option<Arc<SizeLedger>>,
     health: Arc<BucketHealth>,
-    tenant_keys: Option<Arc<dyn TenantKeySource>>,
+    tenant_keys: Option<Arc<TenantKeyState>>,
     /// `None` for a local folder.
     renewal: Option<Arc<dyn CredentialRenewal>>,
     /// Whether the store has refused to list from a key, as the directory buckets of S3 do.

@@ -34,8 +34,7 @@ impl Store {
     }
 }
 
-/// Opens the catalogs, the directory of tenants and tokens, and the symboliser. Also returns the background tasks of the
-/// symboliser.
+/// Opens the catalogs, the directory of tenants and tokens, and the symboliser. Also returns their background tasks.
 pub(super) async fn open(
     deps: &Deps<'_>,
     bucket: Bucket,
@@ -46,6 +45,13 @@ pub(super) async fn open(
     if deps.roles.writes_blocks() {
         arbiter::check_store(&bucket, deps.settings, deps.clock).await?;
     }
+    let directory = TenantDirectory::new(
+        bucket.clone(),
+        Arc::clone(deps.clock),
+        Arc::clone(limits),
+        deps.settings.require_created_tenants,
+    );
+    let bucket = crate::tenant_keys::for_server(bucket, &directory, deps.settings);
     let config = deps.settings.catalog.clone();
     let catalog = CatalogStore::new(bucket.clone(), Arc::clone(deps.clock), config, deps.registry)
         .with_limits(Arc::clone(&deps.limits));
@@ -81,14 +87,10 @@ pub(super) async fn open(
             async move { symboliser.evict_tenant(&tenant).await }
         })
     });
-    let directory = TenantDirectory::new(
-        bucket.clone(),
-        Arc::clone(deps.clock),
-        Arc::clone(limits),
-        deps.settings.require_created_tenants,
-    );
+    let testing_keys =
+        Contribution::default().with_finite_task("refused encryption keys", bucket.clone().watch_refused_keys());
     Ok((
         Store { bucket, catalog: Arc::new(catalog), directory, symboliser },
-        fetching.into_iter().chain(forgetting).collect(),
+        fetching.into_iter().chain(forgetting).chain([testing_keys]).collect(),
     ))
 }

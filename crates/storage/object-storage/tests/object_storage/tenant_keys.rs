@@ -5,8 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flamelake_config::{ConfigValueType, Limits, SseType};
 use flamelake_model::{StatusError, TenantId};
-use flamelake_object_storage::{Bucket, TenantKeySource};
+use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
+use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy, TenantKeySource};
 use flamelake_testkit::s3_server::{S3Server, TEST_KMS_KEY_ID};
+use object_store::memory::InMemory;
 
 use crate::arbiter::MemoryArbiter;
 use crate::s3::bucket;
@@ -71,5 +73,26 @@ async fn every_kind_of_write_has_the_key_of_its_tenant() {
         let key = format!("tenants/{tenant}/blocks/a");
         keyed.put(&key, "profile".into()).await.unwrap_err();
         assert_eq!(plain.get_object_metadata(&key).await.unwrap(), None, "nothing is written under another key");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_refusal_of_the_key_is_blamed_on_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let Some(server) = S3Server::start_with_kms("s3 refused_keys", folder.path()).unwrap() else { return };
+    let keyed = bucket(&server, "").with_tenant_keys(Arc::new(Keys));
+    for name in ["bank", "shop", "unknown", "typo"] {
+        let tenant = TenantId::parse(name).unwrap();
+        assert_eq!(keyed.detect_refused_key(&tenant).await, name == "typo", "{name}");
+        assert_eq!(keyed.is_key_refused(&tenant), name == "typo", "{name}");
+    }
+    assert_eq!(keyed.list("tenants/").await.unwrap(), [], "no test object is left");
+
+    // The first fault is an outage, and the second one an outage that ends during the test.
+    for faults in ["put * fail", "put * fail nth:1"] {
+        let store = FaultyStore::new(Arc::new(InMemory::new()), StorageFaults::parse(faults, 0).unwrap());
+        let failing = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDependencies::default());
+        let failing = failing.with_tenant_keys(Arc::new(Keys));
+        assert!(!failing.detect_refused_key(&TenantId::parse("bank").unwrap()).await, "{faults}");
     }
 }

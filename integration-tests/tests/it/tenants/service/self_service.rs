@@ -121,20 +121,50 @@ async fn a_tenants_key_holds_through_a_crash_and_a_restore() -> anyhow::Result<(
 
     root.run(&format!("admin backup {store} --storage.prefix=first --backup.filesystem.dir=backup"))?;
     root.run(&format!("admin restore {store} --storage.prefix=second --backup.filesystem.dir=backup"))?;
-    check_keys(&s3, "second/")?;
+    check_keys(&s3, "second/")
+}
 
-    // A wrong key holds back the blocks of its own tenant only, and the manual's remedy stores them.
-    root.admin("tenants create typo s3_sse_kms_key_id=no-such-key")?;
-    for tenant in ["typo", "late"] {
+#[tokio::test]
+async fn a_refused_key_stops_only_its_own_tenant_and_loses_nothing() -> anyhow::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let Some(s3) = S3Server::start_with_kms("a_refused_key", folder.path())? else { return Ok(()) };
+    let mut server = Server::start(s3_options(&s3.endpoint()).multitenant().flag("storage.prefix=p")).await?;
+    let root = Shell { url: server.url(), token: "none".to_owned(), folder: folder.path().to_owned() };
+    root.admin("tenants create bank s3_sse_kms_key_id=no-such-key")?;
+    for tenant in ["bank", "shop"] {
         push_cpu(&server.tenant(tenant), "till", "main 1", now_ns()).await?;
     }
-    ensure!(server.flush().await.is_err());
-    let has_blocks = |tenant| s3.list_keys(&format!("first/tenants/{tenant}/blocks/")).map(|keys| !keys.is_empty());
-    ensure!(has_blocks("late")? && !has_blocks("typo")?);
-    root.admin("tenants suspend typo")?;
-    root.admin("tenants set typo --unset s3_sse_kms_key_id")?;
+    // The rows of the refused key come from a replayed log.
+    server.kill_and_restart().await?;
+    let root = root.at(&server.url());
     server.flush().await?;
-    ensure!(has_blocks("typo")?);
+    let is_log_empty = async || Ok(server.metric("flamelake_journal_uncovered_bytes").await? == 0.0);
+    wait_until("the log has no rows that wait for blocks", is_log_empty).await?;
+    let first_blocks = s3.list_keys("p/tenants/bank/blocks/")?;
+    ensure!(!first_blocks.is_empty());
+
+    let push_to = async |tenant| push_cpu(&server.tenant(tenant), "till", "main 1", now_ns()).await;
+    let refusal = format!("{:?}", push_to("bank").await);
+    ensure!(refusal.contains("encryption key cannot be used"), "{refusal}");
+    push_to("shop").await?;
+    let is_named = async || {
+        let metrics = server.client().get_text("/metrics").await?;
+        anyhow::Ok(metrics.contains("flamelake_ingester_flush_failing_tenants{tenant=\"bank\"} 1"))
+    };
+    wait_until("the metric of the alert names the tenant", is_named).await?;
+
+    root.admin(&format!("tenants set bank s3_sse_kms_key_id={TEST_KMS_KEY_ID}"))?;
+    wait_until("pushes are accepted again", async || Ok(push_to("bank").await.is_ok())).await?;
+    server.flush().await?;
+    let new_blocks: Vec<_> =
+        s3.list_keys("p/tenants/bank/blocks/")?.into_iter().filter(|key| !first_blocks.contains(key)).collect();
+    ensure!(!new_blocks.is_empty());
+    for key in new_blocks {
+        ensure!(s3.read_encryption(&key)? == TEST_KMS_KEY_ID, "{key}");
+    }
+    for tenant in ["bank", "shop"] {
+        ensure!(query_cpu_sum(&server.tenant(tenant), "{}", TimeRange::around_now()).await? == 2.0, "{tenant}");
+    }
     Ok(())
 }
 
