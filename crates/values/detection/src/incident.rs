@@ -32,7 +32,7 @@ pub mod work;
 pub mod control;
 pub mod cause;
 mod path;
-pub(crate) mod queue;
+mod queue;
 mod harm;
 mod absence;
 pub mod outage;
@@ -75,10 +75,17 @@ const AS_NEW: f64 = 10.0;
 pub(crate) const MOST: f64 = 2.0 / 3.0;
 /// The share of a pod's usual total that a function must add.
 pub(crate) const NOTABLE: f64 = 0.2;
+/// This many waiting threads are a queue. Most pools have ten connections by default.
+pub(crate) const QUEUE_MIN: f64 = 10.0;
 /// A cache has mostly filled after this many minutes.
 const FILLING: usize = 30;
 /// The profiles of one process may leave out this much time per minute. Some agents state their times in whole seconds.
 const GAP_SLACK_MS: i64 = 2 * flamelake_model::SECOND_MS;
+
+/// Whether `now` are many threads where `usual` are few.
+fn is_crowd(usual: f64, now: f64) -> bool {
+    now >= QUEUE_MIN.max(AS_NEW * usual)
+}
 
 /// Returns the smallest change of one pod's cost that is worth an engineer's time. It is in `value_unit`, such as `cores`.
 pub fn find_least_change(value_unit: &str) -> f64 {

@@ -78,6 +78,12 @@ pub struct Measure {
 }
 
 impl Measure {
+    /// Whether the costs are numbers of threads or goroutines. Other units of waits count how often threads have waited.
+    pub(super) fn counts_threads(&self) -> bool {
+        self.category == ProfileCategory::Goroutines
+            || self.category == ProfileCategory::Waiting && self.unit == "seconds/s"
+    }
+
     /// Whether the profiles show the code while it runs, as CPU time and a wall clock do.
     pub(super) fn has_running_time(&self) -> bool {
         self.category == ProfileCategory::Cpu || self.kind == "wall"

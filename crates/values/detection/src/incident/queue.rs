@@ -5,29 +5,13 @@
 
 use flamelake_frame_kinds::frame_kind::FrameKind;
 use flamelake_frame_names::code_origin::CodeOrigin;
-use flamelake_readings::topic::{ProfileCategory, is_lock_wait_measurement};
+use flamelake_readings::topic::is_lock_wait_measurement;
 
 use super::grid::Measure;
 use super::stacks::{CallTree, FunctionId, Sides};
 use super::suspicion::{RisenFunction, Suspicion};
 use super::work::Work;
-use super::{AS_NEW, MOST, NOTABLE, RISE, find_least_change};
-
-/// This many waiting threads are a queue. Most pools have ten connections by default.
-pub(crate) const QUEUE_MIN: f64 = 10.0;
-
-impl Measure {
-    /// Whether the costs are numbers of threads or goroutines. Other units of waits count how often threads have waited.
-    pub(super) fn counts_threads(&self) -> bool {
-        self.category == ProfileCategory::Goroutines
-            || self.category == ProfileCategory::Waiting && self.unit == "seconds/s"
-    }
-}
-
-/// Whether `now` are many threads where `usual` are few.
-pub(super) fn is_crowd(usual: f64, now: f64) -> bool {
-    now >= QUEUE_MIN.max(AS_NEW * usual)
-}
+use super::{MOST, NOTABLE, QUEUE_MIN, RISE, find_least_change, is_crowd};
 
 /// What is known of the stack that ends at a node.
 #[derive(Clone, Copy, Default)]

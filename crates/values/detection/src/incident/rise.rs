@@ -7,8 +7,7 @@ use flamelake_comparison::judge::noise::quantile;
 
 use super::grid::{Grid, Pod, PodId};
 use super::minutes::{Minutes, is_daily, is_most, list_known, list_runs, lowest, median, median_with, smooth};
-use super::queue::{QUEUE_MIN, is_crowd};
-use super::{DAILY_SHIFT, HISTORY, MOST, RECENT, REPEATS, RISE, STEADY};
+use super::{DAILY_SHIFT, HISTORY, MOST, QUEUE_MIN, RECENT, REPEATS, RISE, STEADY, is_crowd};
 use crate::peers::{find_odd_cost, find_usual_cost};
 
 /// An earlier episode excuses this one only if it had this share of its length.

@@ -7,8 +7,7 @@ use flamelake_readings::function_table::FunctionCostTable;
 
 use super::grid::Grid;
 use super::minutes::{list_known, lowest};
-use super::queue::QUEUE_MIN;
-use super::{HISTORY, RECENT};
+use super::{HISTORY, QUEUE_MIN, RECENT};
 
 /// A grid has at most this many values, unless one function alone has more. That is 27 functions for 100 pods.
 const VALUES_MAX: usize = 500_000;

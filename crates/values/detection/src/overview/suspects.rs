@@ -9,8 +9,7 @@ use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS, TimeRange};
 use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod};
 
 use crate::incident::minutes::median;
-use crate::incident::queue::QUEUE_MIN;
-use crate::incident::{FALL, HISTORY, MOST, NOTABLE, RECENT, find_least_change};
+use crate::incident::{FALL, HISTORY, MOST, NOTABLE, QUEUE_MIN, RECENT, find_least_change};
 use crate::peers::{find_odd_cost, find_usual_cost};
 
 /// How long before the last minutes the earlier samples are taken.
