@@ -16,7 +16,7 @@ mod restart;
 mod retries;
 pub(crate) mod retries_elsewhere;
 mod copies;
-mod s3;
+pub(crate) mod s3;
 mod single_server;
 mod stores;
 mod supervision;

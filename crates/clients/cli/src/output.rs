@@ -1,6 +1,7 @@
 //! Turns results into text: tables and charts for people, and JSON and CSV for programs.
 //!
-//! All output goes through [`terminal`]. The other modules take values and return text, except that [`comparison::show_notes`] prints.
+//! All output goes through [`terminal`]. The other modules take values and return text, except that [`comparison::show_notes`] and
+//! [`receivers::report_test`] print.
 
 pub mod terminal;
 pub(crate) mod rows;
@@ -12,6 +13,7 @@ pub(crate) mod functions;
 pub(crate) mod share_changes;
 pub(crate) mod comparison;
 pub(crate) mod findings;
+pub(crate) mod receivers;
 pub(crate) mod overview;
 pub(crate) mod html;
 pub(crate) mod lines;

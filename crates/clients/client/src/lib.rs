@@ -15,6 +15,7 @@ pub mod function_name;
 pub mod readings;
 pub mod compare;
 pub mod findings;
+mod receivers;
 pub mod overview;
 pub mod refusals;
 pub mod selector;

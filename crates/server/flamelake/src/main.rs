@@ -32,6 +32,7 @@ mod route_roles;
 mod reload;
 mod tls;
 mod arbiter;
+mod tenant_keys;
 mod storage_name;
 mod disks;
 mod leftovers;

@@ -105,7 +105,7 @@ fn bad_texts_and_trees_are_told() {
     assert!(tree::trie(&huge, limits).is_err());
     assert_eq!(
         told(tree::tree(&[0, 0, 4], small())),
-        "tree node children count 4 exceeds maximum 3: a function in the profile has too many direct callees. Send shorter profiles, or raise the limit max_profile_stacktrace_samples"
+        "tree node children count 4 exceeds maximum 3: a function in the profile has too many direct callees. Send shorter profiles, or ask the operator for a higher max_profile_stacktrace_samples"
     );
     assert!(tree::trie(&TRIE[..7], limits).is_err());
     assert!(told(folded::parse_lines(&"a".repeat(70_000), limits)).contains("is longer than"));

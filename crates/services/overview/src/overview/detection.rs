@@ -144,9 +144,10 @@ impl<'a> Evaluation<'a, '_> {
         let history = Arc::new(history);
         found.histories.push(Arc::clone(&history));
         if kind.kind == self.kinds[0].kind {
-            found
-                .verdicts
-                .extend(Box::pin(self.find_outage(&history)).await?.or_else(|| history.today.describe_idle_pods()));
+            let outages = Box::pin(self.find_outages(&history)).await?;
+            let mut idle = history.today.describe_idle_pods();
+            idle.retain(|it| outages.iter().all(|outage| outage.extent.is_apart_from(&it.extent)));
+            found.verdicts.extend(outages.into_iter().chain(idle));
         }
         let mut blamed = Vec::new();
         for suspicion in suspicions {
@@ -185,7 +186,7 @@ impl<'a> Evaluation<'a, '_> {
         Ok((history, suspicions))
     }
 
-    async fn find_outage(&self, History { today, days, .. }: &History) -> Result<Option<Verdict>, StatusError> {
+    async fn find_outages(&self, History { today, days, .. }: &History) -> Result<Vec<Verdict>, StatusError> {
         let mut others = Vec::new();
         // Another agent may send the heaps, without a pause while the process is idle.
         if today.has_gaps() || !today.shows_all_gaps() && self.find_heap().is_some() {
@@ -199,14 +200,19 @@ impl<'a> Evaluation<'a, '_> {
             let Self { listening_since_ms, .. } = *self;
             let last_heaps = last_heaps.as_ref();
             let signs = RestartSigns { main: today, others: &others, last_heaps, days, listening_since_ms };
-            if let Some(restarts) = signs.find_restarts() {
-                return Box::pin(self.add_leak(restarts)).await.map(Some);
+            let mut verdicts = Vec::new();
+            for restarts in signs.list_restarts() {
+                verdicts.push(Box::pin(self.add_leak(restarts)).await?);
+            }
+            if !verdicts.is_empty() {
+                return Ok(verdicts);
             }
         }
         if !today.may_have_stopped(days) {
-            return Ok(None);
+            return Ok(Vec::new());
         }
-        Ok(find_stop(today, &others, &self.read_days(&self.kinds[0], today.span, &DAYS_AGO).await?))
+        let days = self.read_days(&self.kinds[0], today.span, &DAYS_AGO).await?;
+        Ok(find_stop(today, &others, &days).into_iter().collect())
     }
 
     fn find_heap(&self) -> Option<&KindProfiles<'a>> {
