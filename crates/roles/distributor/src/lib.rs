@@ -21,6 +21,7 @@ mod push;
 mod quota;
 mod report;
 mod route;
+mod call_batches;
 mod shard_rates;
 mod request;
 mod core_permit;

@@ -18,6 +18,7 @@ use prometheus::{IntCounterVec, IntGauge, Registry};
 use tracing::Instrument as _;
 
 use crate::DistributorConfig;
+use crate::call_batches::CallBatcher;
 use crate::distributors::DistributorCountFn;
 use crate::shard_rates::ShardRates;
 
@@ -28,7 +29,7 @@ const INGESTERS_MAX: usize = 3;
 pub struct IngesterRouterDeps {
     /// Finds the ingesters for a service in the ring.
     pub members: Arc<dyn PushRouter>,
-    /// The source of time for measuring the rates of services.
+    /// The source of time for measuring the rates of services, and for the wait of batches.
     pub clock: SharedClock,
     /// The number of distributors that share a service's pushes.
     pub distributors: DistributorCountFn,
@@ -45,6 +46,7 @@ impl std::fmt::Debug for IngesterRouterDeps {
 /// Accepts encoded profiles through the same API as a single ingester, and routes each to the right ingester of a cluster.
 pub struct IngesterRouter {
     members: Arc<dyn PushRouter>,
+    batcher: CallBatcher,
     tenant_rates: ShardRates,
     service_rates: ShardRates,
     passed_on: IntCounterVec,
@@ -57,13 +59,14 @@ impl std::fmt::Debug for IngesterRouter {
 }
 
 type Outcome = Result<(), StatusError>;
+type IngesterClient = ClusterMemberClient<dyn IngesterAppendApi>;
 
 /// An encoded profile (a frame) that has no final outcome yet.
 struct PendingFrame {
     /// The position of this encoded profile in the append request.
     at: usize,
     frame: ProfileToAppend,
-    candidates: Arc<[ClusterMemberClient<dyn IngesterAppendApi>]>,
+    candidates: Arc<[IngesterClient]>,
     /// The index of the ingester to try first, in the list of candidate ingesters.
     first: usize,
     /// The number of ingesters that have refused this profile so far.
@@ -72,7 +75,7 @@ struct PendingFrame {
 
 impl PendingFrame {
     /// The next ingester to try, counting from `first` and wrapping around. `None` if no attempts remain.
-    fn candidate(&self) -> Option<&ClusterMemberClient<dyn IngesterAppendApi>> {
+    fn candidate(&self) -> Option<&IngesterClient> {
         let in_reach = self.refusals < self.candidates.len().min(INGESTERS_MAX);
         in_reach.then(|| &self.candidates[(self.first + self.refusals) % self.candidates.len()])
     }
@@ -81,7 +84,7 @@ impl PendingFrame {
 /// The ingesters for a service. The service's series are divided among the first `shards` of them. The others are their neighbours on the
 /// hash ring, which serve as fallbacks.
 struct Candidates {
-    members: Arc<[ClusterMemberClient<dyn IngesterAppendApi>]>,
+    members: Arc<[IngesterClient]>,
     shards: usize,
 }
 
@@ -117,7 +120,7 @@ impl IngesterRouter {
             "flamelake_distributor_spread_services",
             "Services that are spread over several ingesters because their rate is too high for one.",
         );
-        Self { members, tenant_rates, service_rates, passed_on }
+        Self { members, batcher: CallBatcher::new(clock), tenant_rates, service_rates, passed_on }
     }
 
     /// Chooses the candidate ingesters for each frame. Also returns one slot per frame for its outcome, which is already filled if the
@@ -164,22 +167,22 @@ impl IngesterRouter {
     /// ingester is available gets `unavailable`.
     async fn send_round(&self, tenant: &TenantId, pending: Vec<PendingFrame>) -> Vec<(PendingFrame, Outcome)> {
         let mut settled = Vec::new();
-        let mut groups: BTreeMap<String, (Arc<dyn IngesterAppendApi>, Vec<PendingFrame>)> = BTreeMap::new();
+        let mut groups: BTreeMap<String, (IngesterClient, Vec<PendingFrame>)> = BTreeMap::new();
         for one in pending {
             match one.candidate() {
                 Some(member) => {
                     let group = groups.entry(member.name.clone());
-                    let (_, frames) = group.or_insert_with(|| (Arc::clone(&member.api), Vec::new()));
+                    let (_, frames) = group.or_insert_with(|| (member.clone(), Vec::new()));
                     frames.push(one);
                 }
                 None => settled.push((one, Err(no_ingester_error()))),
             }
         }
-        let calls = groups.into_iter().map(|(ingester, (api, frames))| {
+        let calls = groups.into_iter().map(|(ingester, (client, frames))| {
             let span = tracing::trace_span!(target: "flamelake::span", "send", ingester, frames = frames.len());
             let call = async move {
-                let outcomes =
-                    append_with_retry(&*api, tenant, frames.iter().map(|one| one.frame.clone()).collect()).await;
+                let copies = frames.iter().map(|one| one.frame.clone()).collect();
+                let outcomes = append_with_retry(&self.batcher, &client, tenant, copies).await;
                 frames.into_iter().zip(outcomes).collect::<Vec<_>>()
             };
             call.instrument(span)
@@ -191,17 +194,18 @@ impl IngesterRouter {
 
 /// Sends the frames to one ingester, and retries once each frame whose outcome is unknown. Returns one outcome per frame.
 async fn append_with_retry(
-    api: &dyn IngesterAppendApi,
+    batcher: &CallBatcher,
+    ingester: &IngesterClient,
     tenant: &TenantId,
     frames: Vec<ProfileToAppend>,
 ) -> Vec<Outcome> {
-    let first = append(api, tenant, frames.clone()).await;
+    let first = batcher.append(ingester, tenant, frames.clone()).await;
     if first.iter().all(|outcome| outcome.as_ref().err().is_none_or(is_definite)) {
         return first;
     }
     let again: Vec<usize> =
         (0..first.len()).filter(|at| first[*at].as_ref().is_err_and(|error| !is_definite(error))).collect();
-    let second = append(api, tenant, again.iter().map(|at| frames[*at].clone()).collect()).await;
+    let second = batcher.append(ingester, tenant, again.iter().map(|at| frames[*at].clone()).collect()).await;
     let mut outcomes = first;
     for (at, outcome) in again.into_iter().zip(second) {
         // The first attempt may have stored the profile. So report a failed retry as `unavailable`, which keeps the profile from going to
@@ -209,20 +213,6 @@ async fn append_with_retry(
         outcomes[at] = outcome.map_err(|error| StatusError::unavailable(error.message));
     }
     outcomes
-}
-
-async fn append(api: &dyn IngesterAppendApi, tenant: &TenantId, frames: Vec<ProfileToAppend>) -> Vec<Outcome> {
-    let count = frames.len();
-    match api.append(AppendRequest { tenant: tenant.clone(), frames }).await {
-        Ok(outcomes) if outcomes.len() == count => outcomes,
-        Ok(_) => vec![
-            Err(StatusError::internal(
-                "internal error: the ingester did not return a result for every profile; please report this"
-            ));
-            count
-        ],
-        Err(error) => vec![Err(error); count],
-    }
 }
 
 /// Whether the ingester declined the profile without storing it, so that another ingester may be tried.
