@@ -6,6 +6,8 @@
 //! merged until no two adjacent blocks fit into one job. A split makes shards smaller and a merge reduces the number of blocks, so
 //! compaction terminates.
 
+mod open_day;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_block::meta::{BlockMeta, Ulid};
@@ -49,15 +51,22 @@ pub fn plan_sharded_merges<'a>(
     let mut by_week = weeks::take(&mut blocks, limits, now_ns);
     let (by_day, days_to_cut) = cuts::take_across_days(&mut blocks, limits, now_ns);
     let mut tasks = cuts::take_across_windows(&mut blocks, limits, now_ns);
+    let taken = |tasks: &[MergeTask]| tasks.iter().flat_map(|task| task.job.blocks.clone()).collect::<BTreeSet<_>>();
+    let short: Vec<_> = windows(blocks.iter().copied().filter(|block| block.level < 2), 1, limits, now_ns).collect();
+    // A cut will add blocks to earlier windows, so joining those now would be done twice.
+    let joined = if tasks.is_empty() { open_day::join(&short, limits, now_ns) } else { Vec::new() };
+    let in_joined = taken(&joined);
     let mut busy_days = BTreeSet::new();
-    for window in windows(blocks.iter().copied().filter(|block| block.level < 2), 1, limits, now_ns) {
-        let own = window.tasks(limits, compactor_count, now_ns);
+    for window in short {
+        let mut own = window.tasks(limits, compactor_count, now_ns);
+        own.retain(|task| !task.job.blocks.iter().any(|block| in_joined.contains(block)));
         if !own.is_empty() {
             let days = window.shards.values().flatten().map(|block| block.max_time_ns.div_euclid(limits.windows_ns[1]));
             busy_days.extend(days);
         }
         tasks.extend(own);
     }
+    tasks.extend(joined);
     tasks.extend(by_day);
     // Postpone the merge of a whole day while other tasks will still add blocks to that day. Those tasks merge shorter windows of the day,
     // or divide blocks that span several days. Otherwise each new block would cause the whole day to be rewritten.
@@ -68,7 +77,6 @@ pub fn plan_sharded_merges<'a>(
         unsummed.extend(day.shards.into_values().flatten().filter(|block| own.is_empty() && lacks_sums(block, limits)));
         tasks.extend(own);
     }
-    let taken = |tasks: &[MergeTask]| tasks.iter().flat_map(|task| task.job.blocks.clone()).collect::<BTreeSet<_>>();
     let in_days = taken(&tasks);
     let in_weeks = taken(&by_week);
     by_week.retain(|task| days_to_cut.is_empty() && !task.job.blocks.iter().any(|block| in_days.contains(block)));
@@ -134,8 +142,7 @@ impl Window<'_> {
         let bits = self.bits(limits);
         let mut tasks = Vec::new();
         for (shard, blocks) in &self.shards {
-            // Spread the tasks: consecutive time windows, and consecutive shards, go to different compactors.
-            let lane = (self.number.unsigned_abs() as usize).wrapping_add(shard.hash_prefix_value() as usize);
+            let lane = self.lane(*shard);
             let task = |blocks, split_bits, lane| MergeTask {
                 split_bits,
                 lane,
@@ -163,6 +170,11 @@ impl Window<'_> {
             }
         }
         tasks
+    }
+
+    /// Spreads the merges: consecutive time windows, and consecutive shards, go to different compactors.
+    fn lane(&self, shard: Shard) -> usize {
+        (self.number.unsigned_abs() as usize).wrapping_add(shard.hash_prefix_value() as usize)
     }
 
     /// Groups the blocks of an oversized shard (a subset of the tenant's services) into jobs that split it into smaller shards. If the last

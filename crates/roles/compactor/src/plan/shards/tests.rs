@@ -135,6 +135,39 @@ fn an_open_window_waits_for_full_groups() {
 }
 
 #[test]
+fn the_day_so_far_has_few_blocks_and_takes_no_more_jobs() {
+    // These blocks share no symbols, so that a merge saves no bytes. That is the most expensive case.
+    for (bytes, blocks_max) in [(1000, 2), (100 << 20, 11)] {
+        let mut store = Store::default();
+        let mut most = 0;
+        let mut read = 0;
+        for hour in (0..22).step_by(2) {
+            store.flush(hour, 0..1, bytes);
+            store.flush(hour + 1, 0..1, bytes);
+            let [task] = <[MergeTask; 1]>::try_from(store.plan(hour + 2)).unwrap();
+            read += task.job.blocks.iter().map(|block| store.live[block].bytes).sum::<u64>();
+            store.run(task);
+            assert_eq!(store.plan(hour + 2), []);
+            most = most.max(store.live.len());
+        }
+        assert_eq!(most, blocks_max);
+        assert!(read <= 4 * 22 * bytes, "{read} bytes were read for 22 blocks of {bytes}");
+    }
+}
+
+#[test]
+fn windows_stay_apart_if_their_rows_expire_within_the_day() {
+    let mut store = Store::default();
+    for hour in 0..4 {
+        store.flush(hour, 0..1, 1);
+    }
+    for (retention_ns, jobs) in [(None, 1), (Some(6 * HOUR), 2)] {
+        let limits = MergePlanLimits { retention_ns, ..LIMITS };
+        assert_eq!(plan_sharded_merges(store.live.values(), &BTreeSet::new(), &limits, 1, 4 * HOUR).len(), jobs);
+    }
+}
+
+#[test]
 fn a_large_day_rests_before_late_rows_are_merged_into_it() {
     let mut store = Store::default();
     let day = BlockMeta { ulid: Ulid::from_parts(30 * 3_600_000, 0), level: 2, bytes: 1 << 29, ..BlockMeta::default() };
