@@ -193,23 +193,58 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
     /// the other nodes of that run. A flame graph consists mainly of runs, and the queue would only hand their nodes back one by one.
     pub(super) fn expand_run(&mut self, top: u32) -> Range<u32> {
         let start = self.nodes.len() as u32;
-        let node = self.nodes[top as usize];
-        let Origin { source, mut branch, next } = self.origins[node.first_origin as usize];
+        let first_origin = self.nodes[top as usize].first_origin;
+        let Origin { source, branch, .. } = self.origins[first_origin as usize];
         let tree = self.sources[source as usize].tree;
-        // With several input trees, the children must be matched by name at each step.
-        let steps = if next == NONE { tree.run_len(branch) - 1 } else { 0 };
+        if self.nodes[top as usize].name == NONE {
+            self.nodes[top as usize].name = self.name_id(source, branch);
+        }
+        let node = self.nodes[top as usize];
+        for step in 1..=self.count_steps_without_branching(first_origin) {
+            let name = self.name_id(source, tree.skip(branch, step));
+            self.nodes.push(Node { name, ..node });
+        }
+        self.cut_run_where_names_differ(first_origin, start as usize);
+        let run = start..self.nodes.len() as u32;
         let mut last = top;
-        for child in start..start + steps {
-            self.nodes[last as usize].name = self.name_id(source, branch);
+        for child in run.clone() {
             self.nodes[last as usize].children = [child, child + 1];
-            self.nodes.push(Node { name: NONE, ..node });
-            branch = tree.skip(branch, 1);
             last = child;
         }
-        // Only the last node of the run still needs its origin.
-        self.origins[node.first_origin as usize].branch = branch;
+        // Only the last node of the run still needs its origins.
+        let mut next = first_origin;
+        while let Some(origin) = self.origins.get_mut(next as usize) {
+            origin.branch = self.sources[origin.source as usize].tree.skip(origin.branch, run.len() as u32);
+            next = origin.next;
+        }
         self.expand(last);
-        start..start + steps
+        run
+    }
+
+    /// Counts the nodes below a merged node for which none of its input trees branches or has a self value.
+    fn count_steps_without_branching(&self, first_origin: u32) -> u32 {
+        let mut steps = u32::MAX;
+        let mut next = first_origin;
+        while let Some(origin) = self.origins.get(next as usize).filter(|_| steps > 0) {
+            steps = steps.min(self.sources[origin.source as usize].tree.run_len(origin.branch) - 1);
+            next = origin.next;
+        }
+        steps
+    }
+
+    /// The nodes from `start` on are a run of the first origin. Removes them from the first one that another origin names differently.
+    fn cut_run_where_names_differ(&mut self, first_origin: u32, start: usize) {
+        let mut next = self.origins[first_origin as usize].next;
+        while let Some(&origin) = self.origins.get(next as usize).filter(|_| self.nodes.len() > start) {
+            let tree = self.sources[origin.source as usize].tree;
+            for (at, step) in (start..self.nodes.len()).zip(1..) {
+                if self.name_id(origin.source, tree.skip(origin.branch, step)) != self.nodes[at].name {
+                    self.nodes.truncate(at);
+                    break;
+                }
+            }
+            next = origin.next;
+        }
     }
 
     /// Merges the children of `parent` across all input trees, and queues those with a positive total. `parent` must be the node that was
@@ -219,9 +254,6 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
         let mut values = [0; SIDES];
         let mut next = self.nodes[parent as usize].first_origin;
         let Some(&first) = self.origins.get(next as usize) else { return };
-        if parent != 0 && self.nodes[parent as usize].name == NONE {
-            self.nodes[parent as usize].name = self.name_id(first.source, first.branch);
-        }
         while let Some(&Origin { source, branch, next: after }) = self.origins.get(next as usize) {
             let Source { tree, side, .. } = self.sources[source as usize];
             for child in tree.children(branch) {
