@@ -126,7 +126,9 @@ async fn sweep_by_age(
     let mut state = if is_lost { Arc::default() } else { catalog.load(tenant).await? };
     let stored = catalog.stored_blocks(tenant).await?;
     let now_ms = u64::try_from(clock.unix_nanos() / 1_000_000).unwrap_or(0);
-    let floor = Ulid::from_parts(now_ms.saturating_sub(ORPHAN_GRACE.as_secs() * 1000), 0);
+    // Few simulated blocks are older than the grace period when a catalog is lost. Without a shorter one, the bug would need hundreds of runs.
+    let grace = if is_lost { SWEEP_INTERVAL } else { ORPHAN_GRACE };
+    let floor = Ulid::from_parts(now_ms.saturating_sub(grace.as_secs() * 1000), 0);
     let orphans = |state: &CatalogState| -> Vec<Ulid> {
         let is_unlisted = |block: &Ulid| !state.blocks.contains_key(block) && !state.removed.contains_key(block);
         stored.iter().copied().filter(|block| *block <= floor && is_unlisted(block)).collect()

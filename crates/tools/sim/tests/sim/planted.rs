@@ -3,7 +3,7 @@
 use flamelake_sim::{PlantedBug, run_simulation};
 
 /// Maximum number of seeds to try per bug. It is high for `SweepByAge`: the catalog is usually repaired before the planted sweeper runs, so
-/// only one run in a few hundred reveals that bug.
+/// few runs reveal that bug.
 const SEEDS: u64 = 1000;
 
 /// Returns true if the failure names the guarantee that this bug violates.
