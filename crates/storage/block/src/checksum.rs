@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
-/// Files are checksummed in chunks of this many bytes. The last chunk of a file may be shorter.
-pub(crate) const CHUNK_BYTES: u64 = 128 * 1024;
+/// Files are checksummed in chunks of this many bytes. The last chunk of a file may be shorter. A read is widened to whole chunks, so they
+/// are not much larger than a page.
+pub(crate) const CHUNK_BYTES: u64 = 32 * 1024;
 
 /// Returns the checksums of all chunks, concatenated, with eight lower-case hex digits per chunk.
 pub(crate) fn chunk_checksums(bytes: &[u8], chunk_bytes: u64) -> String {

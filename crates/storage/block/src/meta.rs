@@ -28,9 +28,9 @@ pub const BLOCK_VERSION_WITH_SIZES: u32 = 4;
 pub const BLOCK_VERSION_MAX: u32 = BLOCK_VERSION_WITH_SIZES;
 /// Name of the metadata file in the block's folder.
 pub const BLOCK_META_FILE_NAME: &str = "block.json";
-/// A file up to this size is fetched whole, in one request. Transferring the unneeded bytes takes less time than another round trip for
-/// ranges.
-pub(crate) const WHOLE_FILE_BYTES_MAX: u64 = 1024 * 1024;
+/// A file up to this size is fetched whole, once, and stays in memory. `block.json` has the footers of the larger files, so that a query
+/// can fetch only the pages of its services without another round trip.
+pub(crate) const WHOLE_FILE_BYTES_MAX: u64 = 256 * 1024;
 /// A Parquet footer is copied into `block.json` only up to this size, because every query reads `block.json`.
 const FOOTER_BYTES_MAX: u64 = 256 * 1024;
 /// The first bytes of `block.json`. The checksum follows, and covers everything after the next comma.

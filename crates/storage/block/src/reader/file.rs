@@ -19,6 +19,10 @@ use super::{ReadCounter, ReadError};
 use crate::checksum::{align_to_chunks, verify};
 use crate::meta::{FileMeta, Ulid, WHOLE_FILE_BYTES_MAX};
 
+/// If `block.json` lacks the footer of a file, the file is fetched whole up to this size. Transferring the unneeded bytes takes less time
+/// than a round trip for the footer.
+const WITHOUT_FOOTER_BYTES_MAX: u64 = 1024 * 1024;
+
 /// The location of a file in the bucket, and the metadata to verify its bytes.
 #[derive(Debug)]
 pub(super) struct BlockFile {
@@ -48,7 +52,7 @@ impl BlockFile {
 
     /// Whether the file is small enough to be prefetched whole.
     pub(super) fn is_small(&self) -> bool {
-        self.meta.bytes <= WHOLE_FILE_BYTES_MAX
+        self.meta.bytes <= if self.footer.is_some() { WHOLE_FILE_BYTES_MAX } else { WITHOUT_FOOTER_BYTES_MAX }
     }
 
     /// Returns the page indexes and the footer.

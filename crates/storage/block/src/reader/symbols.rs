@@ -4,10 +4,11 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use arrow_array::types::{Int64Type, UInt8Type, UInt32Type, UInt64Type};
-use arrow_array::{BooleanArray, StringArray};
+use arrow_array::{Array as _, BooleanArray, StringArray};
 use flamelake_call_tree::top_k::CallTrie;
 use flamelake_frame_names::position::is_address;
 use flamelake_symbols::{FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolSource, SymbolTableId};
+use foldhash::HashMap;
 
 use super::ReadError;
 use super::table_reader::Columns;
@@ -95,24 +96,31 @@ impl Texts {
 #[derive(Default)]
 struct TextSet {
     texts: Texts,
-    ids: std::collections::HashMap<String, u32>,
+    ids: HashMap<String, u32>,
+    /// The id that was returned last.
+    recent: Option<u32>,
 }
 
 impl TextSet {
     fn intern(&mut self, text: &str) -> Option<u32> {
-        // Consecutive rows usually have the same file name, so try the last string before hashing.
-        if self.texts.last() == Some(text) {
-            return Some(self.texts.ends.len() as u32 - 1);
+        // Consecutive rows usually have the same file or binary, so try the last string before hashing. Comparing the bytes of empty
+        // strings is slow on some processors, because their pointers dangle.
+        let is_same = |known: &str| known.len() == text.len() && (text.is_empty() || known == text);
+        if self.recent.is_some_and(|id| is_same(self.texts.get(id))) {
+            return self.recent;
         }
-        if let Some(id) = self.ids.get(text) {
-            return Some(*id);
+        self.recent = self.ids.get(text).copied();
+        if self.recent.is_none() {
+            let id = self.texts.push(text)?;
+            self.ids.insert(text.to_owned(), id);
+            self.recent = Some(id);
         }
-        let id = self.texts.push(text)?;
-        self.ids.insert(text.to_owned(), id);
-        Some(id)
+        self.recent
     }
 }
 
+/// The first size of the buffer for the names of files and binaries.
+const TEXT_BYTES_MIN: usize = 64;
 const NO_ROOT: &str = "the call tree has no root node";
 const TOO_MUCH_TEXT: &str = "the symbol names of a partition exceed 4 GiB";
 
@@ -180,9 +188,12 @@ impl FunctionTree {
 
 /// Returns the distinct names in order, and the index of each function's name. Functions are sorted by name, so equal names are adjacent.
 fn names(functions: &Columns<'_>) -> Result<(Texts, Vec<u32>), ReadError> {
-    let mut names = Texts::default();
+    let parts = functions.parts::<StringArray>("name")?;
+    let bytes_of = |part: &&StringArray| (part.value_offsets()[part.len()] - part.value_offsets()[0]) as usize;
+    let text = String::with_capacity(parts.iter().map(bytes_of).sum());
+    let mut names = Texts { text, ends: Vec::with_capacity(functions.rows()) };
     let mut of_functions = Vec::with_capacity(functions.rows());
-    for part in functions.parts::<StringArray>("name")? {
+    for part in parts {
         for text in part.iter().map(Option::unwrap_or_default) {
             match names.last().map(|last| last.cmp(text)) {
                 Some(Ordering::Equal) => {}
@@ -232,7 +243,9 @@ impl LocationTable {
         frames: &Columns<'_>,
         functions: &Columns<'_>,
     ) -> Result<Self, ReadError> {
+        // With a buffer, even an empty string points to memory, and callers can compare it quickly.
         let mut texts = TextSet::default();
+        texts.texts.text.reserve(TEXT_BYTES_MIN);
         let functions = decode_functions(functions, &mut texts)?;
         let mut out = Self {
             stack_parents: Vec::new(),
@@ -263,7 +276,7 @@ impl LocationTable {
         let addresses = frames.numbers::<UInt64Type>("address")?;
         let folded = frames.parts::<BooleanArray>("is_folded")?;
         let mappings = decode_mappings(frames, texts)?;
-        let mut known = std::collections::HashMap::new();
+        let mut known = HashMap::default();
         let functions = functions.into_iter().flat_map(|part| part.iter());
         let lines = lines.into_iter().flat_map(|part| part.iter());
         let folded = folded.into_iter().flat_map(|part| part.iter());
@@ -332,14 +345,7 @@ fn decode_mappings(frames: &Columns<'_>, texts: &mut TextSet) -> Result<Vec<Mapp
     let flags = frames.numbers::<UInt8Type>("mapping_flags")?;
     let mut ids = |name| -> Result<Vec<u32>, ReadError> {
         let parts = frames.parts::<StringArray>(name)?;
-        // Consecutive rows usually refer to the same binary, so reuse the last id instead of hashing the text again.
-        let mut last: Option<(&str, u32)> = None;
-        let texts = parts.into_iter().flat_map(|part| part.iter()).map(Option::unwrap_or_default).map(|text| {
-            if last.is_none_or(|(known, _)| known != text) {
-                last = Some((text, texts.intern(text)?));
-            }
-            last.map(|(_, id)| id)
-        });
+        let texts = parts.into_iter().flat_map(|part| part.iter()).map(|text| texts.intern(text.unwrap_or_default()));
         texts.collect::<Option<Vec<u32>>>().ok_or_else(|| frames.damaged(TOO_MUCH_TEXT))
     };
     let filenames = ids("mapping_file")?;
