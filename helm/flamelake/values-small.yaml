@@ -10,8 +10,8 @@ flamelake:
   components:
     # Distributors and ingesters each need 1 core for 400 profiles per second. To fit a node with two cores, a lone distributor has no spare CPU requested.
     distributor: {replicaCount: 2, resources: {requests: {cpu: 150m, memory: 128Mi}, limits: {memory: 1Gi}}}
-    # Six times the 40 MB of rows and the 300 MB of symbols fit into two ingesters. The memory request is equal to the limit.
-    ingester: {replicaCount: 3, resources: {requests: {cpu: 100m}, limits: {memory: 1Gi}}}
+    # Three times the 40 MB of rows and the 300 MB of symbols fit into two ingesters. The memory request is equal to the limit.
+    ingester: {replicaCount: 3, resources: {requests: {cpu: 100m}, limits: {memory: 640Mi}}}
     # 35 MB for each service.
     store-gateway: {replicaCount: 2, resources: {requests: {cpu: 100m, memory: 512Mi}, limits: {memory: 2Gi}}}
     querier: {replicaCount: 2, resources: {requests: {cpu: 100m, memory: 256Mi}, limits: {memory: 2Gi}}}

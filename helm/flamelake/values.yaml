@@ -4,7 +4,7 @@
 # Values have the same names as in the Pyroscope chart where they mean the same. `pyroscope:` is accepted in place of `flamelake:`.
 
 # Do not set this. It shows the templates whether `helm upgrade --reuse-values` has kept the defaults of an earlier release.
-defaultsOf: 0.8.0-5df965df
+defaultsOf: 0.8.0-0c1bd282
 
 nameOverride: ""
 fullnameOverride: ""
@@ -161,7 +161,7 @@ flamelake:
       # If one of three ingesters fails, the other two still have room for its load.
       autoscaling: {minReplicas: 3, targetCPUUtilizationPercentage: 60}
       # Unless you set a memory request, it is equal to the limit.
-      resources: {requests: {cpu: "1"}, limits: {memory: 8Gi}}
+      resources: {requests: {cpu: "1"}, limits: {memory: 4Gi}}
     store-gateway:
       enabled: true
       kind: Deployment

@@ -838,7 +838,7 @@ def values_of_pyroscope():
 def ingesters_ask_for_what_they_may_use():
     memory = lambda **own: {name: pod["spec"]["containers"][0]["resources"] for name, _, pod in pods(render("values-microservices.yaml", {
         "flamelake": {"components": {"ingester": own}}}))}["fl-flamelake-ingester"]
-    assert memory()["requests"]["memory"] == memory()["limits"]["memory"] == "8Gi"
+    assert memory()["requests"]["memory"] == memory()["limits"]["memory"] == "4Gi"
     assert memory(resources={"limits": {"memory": "16Gi"}})["requests"] == {"cpu": "1", "memory": "16Gi"}
     assert memory(resources={"requests": {"memory": "1Gi"}})["requests"]["memory"] == "1Gi"
 

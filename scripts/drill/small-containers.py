@@ -23,40 +23,12 @@ from collections.abc import Iterator
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import exercised
+from cgroup import Container
 
 UPLOADS, UPLOAD_BYTES = 40, 30_000_000
 # Even the smallest of these servers accepts this number of stacks in a profile.
 STACKS = 15_000
 LOADGEN = pathlib.Path(os.environ.get("FLAMELAKE_LOADGEN", pathlib.Path(exercised.binary()).with_name("flamelake-loadgen")))
-
-
-class Container:
-    """A cgroup (v1 or v2) with a memory limit."""
-
-    def __init__(self, limit: int) -> None:
-        root = pathlib.Path("/sys/fs/cgroup")
-        self.first = (root / "memory").is_dir()
-        self.folder = (root / "memory" if self.first else root) / f"flamelake-small-{os.getpid()}"
-        self.folder.mkdir()
-        (self.folder / ("memory.limit_in_bytes" if self.first else "memory.max")).write_text(str(limit))
-        if not self.first:
-            with contextlib.suppress(OSError):
-                (self.folder / "memory.swap.max").write_text("0")
-
-    def enter(self) -> None:
-        (self.folder / "cgroup.procs").write_text(str(os.getpid()))
-
-    def kills(self) -> int:
-        """Returns the number of processes in the cgroup that the kernel's OOM killer has killed."""
-        text = (self.folder / ("memory.oom_control" if self.first else "memory.events")).read_text()
-        return int(dict(line.split() for line in text.splitlines()).get("oom_kill", 0))
-
-    def remove(self) -> None:
-        for _ in range(50):
-            with contextlib.suppress(OSError):
-                self.folder.rmdir()
-                return
-            time.sleep(0.1)
 
 
 def stacks() -> bytes:
@@ -139,7 +111,7 @@ def main() -> int:
     body, killed = stacks(), 0
     print("| container | load | 40 uploads of 30 MB | flame graphs of all services, with merges | peak of the process | killed | serves afterwards |\n|---|---|---|---|---|---|---|")
     for mebibytes in map(int, sys.argv[1:] or ["256", "512", "1024"]):
-        container = Container(mebibytes << 20)
+        container = Container("small", mebibytes << 20)
         try:
             with contained(container) as day:
                 load, uploads, questions = day.load(), day.uploads(body), day.questions()

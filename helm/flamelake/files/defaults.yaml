@@ -1,5 +1,5 @@
 # Written from values.yaml by `make docs`.
-defaultsOf: 0.8.0-5df965df
+defaultsOf: 0.8.0-0c1bd282
 nameOverride: ""
 fullnameOverride: ""
 architecture:
@@ -107,7 +107,7 @@ flamelake:
       persistence: {enabled: false}
       preStopSleepSeconds: 0
       autoscaling: {minReplicas: 3, targetCPUUtilizationPercentage: 60}
-      resources: {requests: {cpu: "1"}, limits: {memory: 8Gi}}
+      resources: {requests: {cpu: "1"}, limits: {memory: 4Gi}}
     store-gateway:
       enabled: true
       kind: Deployment

@@ -13,7 +13,7 @@ from measuring import encode
 
 from .setups import Answers, Figures, Installation, Request, add_setup_flag, first_and_repeated, installed, measure_setups, request_flame_graph
 
-MEMORY = {"all": "4GiB", "distributor": "2GiB", "ingester": "8GiB", "store-gateway": "4GiB", "querier": "4GiB"}
+MEMORY = {"all": "4GiB", "distributor": "2GiB", "ingester": "4GiB", "store-gateway": "4GiB", "querier": "4GiB"}
 # The hour is sent within seconds, which must not spread a service over more ingesters.
 FLAGS = ["--findings.enabled=false", measuring.NO_MERGING, "--distributor.tenant-rate-per-shard=0", "--distributor.service-rate-per-shard=0"]
 SENT_SECONDS, FLUSH_SECONDS, REFRESH_SECONDS, REFRESHES = 70 * 60, 15 * 60, 15, 4

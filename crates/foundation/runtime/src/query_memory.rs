@@ -120,6 +120,11 @@ impl QueryMemoryBudget {
         self.accounts.lock().bytes
     }
 
+    /// Whether the whole process uses so much memory that large queries get no more. Each call measures the process.
+    pub fn is_process_short_of_memory(&self) -> bool {
+        self.pressure.headroom_bytes() == Some(0)
+    }
+
     /// The number of query restarts, and the number of queries that failed for lack of memory.
     pub fn restarted_and_refused_query_counts(&self) -> QueryRestartAndRefusalCounts {
         QueryRestartAndRefusalCounts {

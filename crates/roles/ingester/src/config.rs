@@ -8,7 +8,8 @@ flamelake_config::section! {
     /// Ingester: keeps recent rows in memory and writes them into blocks.
     pub struct IngesterConfig {
         /// Maximum memory for recent rows and their symbols. Close to it, rows are written into blocks early. At the limit, pushes fail
-        /// with `resource_exhausted`. Results of queries are cached in a further quarter of this size. 0 = a quarter of `memory.limit`.
+        /// with `resource_exhausted`. Results of queries are cached in a further quarter of this size. 0 = a share of `memory.limit`: half
+        /// in a process that is only an ingester, 3/8 with a distributor, and a quarter with any other role.
         "ingester.head-bytes-max" => pub head_bytes_max: ByteSize = ByteSize(0),
         /// Age at which a tenant's rows in memory are written into a block. Shorter intervals give more and smaller blocks. Tenants with few
         /// rows can wait for `ingester.small-flush-interval`.

@@ -21,7 +21,7 @@ use crate::dedup::copy_times;
 use crate::deps::RingRegistrar;
 use crate::error::IngesterError;
 use crate::open_log::LogState;
-use crate::recovery::{load_catalog, replay};
+use crate::recovery::{LogOwner, load_catalog, replay};
 use crate::shared::IngesterState;
 
 /// Delay after the first failure to open a log. It doubles with each further failure.
@@ -79,7 +79,7 @@ impl LogKeeper {
         let mut later = open_replayable_logs(&self.logs, &self.ingester, Some(&own.log_name())).await?;
         later.retain(|epoch| replayed.iter().all(|old| old.id() != epoch.id()));
         for epoch in &later {
-            let rows = replay(&self.shared, epoch, 0).await?;
+            let rows = replay(&self.shared, epoch, 0, LogOwner::Own).await?;
             info!(
                 log = epoch.log_name(),
                 profiles = rows,
@@ -135,7 +135,7 @@ impl LogKeeper {
         let Some(id) = LogId::parse(&log) else { return Ok(()) };
         let applied = self.shared.apply.epochs().iter().find(|epoch| epoch.log == log).map_or(0, |epoch| epoch.seq);
         let epoch = ReplayableLogHandle::open(&self.logs, id).await?;
-        let rows = replay(&self.shared, &epoch, applied).await?;
+        let rows = replay(&self.shared, &epoch, applied, LogOwner::Own).await?;
         if let Some(late) = journal.unconfirmed_segment() {
             self.restore_late_ids(&epoch, &late).await?;
         }

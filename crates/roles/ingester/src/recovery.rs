@@ -22,7 +22,7 @@ use crate::dedup::copy_times;
 use crate::error::IngesterError;
 use crate::flush_all::flush_all;
 use crate::head::TenantHead;
-use crate::retention::drop_retained;
+use crate::retention::{drop_all_retained, drop_retained};
 use crate::shared::IngesterState;
 
 /// Maximum number of tenants whose catalogs and blocks are read concurrently.
@@ -98,7 +98,7 @@ pub(crate) async fn recover(
     restore_tenants(shared, ingester, &epochs, &existing_logs, owner).await?;
     let mut rows = 0;
     for epoch in &epochs {
-        rows += replay(shared, epoch, 0).await?;
+        rows += replay(shared, epoch, 0, owner).await?;
     }
     let took = shared.clock.monotonic().saturating_sub(started);
     info!(
@@ -117,6 +117,7 @@ pub(crate) async fn replay(
     shared: &Arc<IngesterState>,
     epoch: &ReplayableLogHandle,
     after: u64,
+    owner: LogOwner,
 ) -> Result<u64, IngesterError> {
     let log = epoch.log_name();
     epoch.seal().await?;
@@ -175,6 +176,11 @@ pub(crate) async fn replay(
             Err(error) => return Err(error.into()),
         }
         first = false;
+        if owner == LogOwner::Peer && shared.must_give_way() {
+            // If this flush fails, the recovery ends and frees its rows. It is repeated later.
+            flush_all(shared).await?;
+            drop_all_retained(shared);
+        }
         flusher.flush_if_full(shared).await?;
     }
     Ok(applied)

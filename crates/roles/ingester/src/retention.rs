@@ -52,7 +52,8 @@ pub(crate) fn reserve_memory(shared: &IngesterState, bytes: u64) -> Result<Reser
     }
 }
 
-fn drop_all_retained(shared: &IngesterState) {
+/// Frees all committed rows and unused symbol tables.
+pub(crate) fn drop_all_retained(shared: &IngesterState) {
     for tenant in shared.head.tenants() {
         tenant.drop_retained(&shared.head.memory, Duration::MAX);
         tenant.drop_idle_symbols(Duration::MAX);

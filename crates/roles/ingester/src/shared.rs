@@ -39,6 +39,9 @@ const DAMAGED_LOGS_MAX: usize = 100;
 const RESULTS_SHARE: u64 = 4;
 /// The memory for the previous profiles of processes is `ingester.head-bytes-max` divided by this number.
 const PREVIOUS_PROFILES_SHARE: u64 = 8;
+/// The rows of another ingester may use their limit divided by this number even while the process is short of memory. With less, a recovery
+/// would write a block for each log segment.
+const GUARANTEED_SHARE: u64 = 4;
 
 /// The shared state of one ingester. While this ingester recovers or queries the write-ahead log of another ingester, a separate instance
 /// holds the rows of that log.
@@ -162,6 +165,13 @@ impl IngesterState {
 
     pub(crate) fn time_since_delete(&self, tenant: &TenantId) -> Option<Duration> {
         self.delete_times.lock().get(tenant).map(|at| self.clock.monotonic().saturating_sub(*at))
+    }
+
+    /// For the state that holds the rows of another ingester: whether they must stop growing before their limit. The limits of a process add
+    /// up to more than its memory, so these rows give way to its own pushes, as queries do (docs/design/memory.md#an-ingester).
+    pub(crate) fn must_give_way(&self) -> bool {
+        let memory = &self.head.memory;
+        memory.used_bytes() > memory.max() / GUARANTEED_SHARE && self.budget.is_process_short_of_memory()
     }
 
     /// Returns the write-ahead log to which pushes are currently appended.

@@ -220,7 +220,7 @@ impl StandInHeads {
                     if is_covered(&side.shared, &log, seq).await? => {}
                 Err(error) => return Err(error.into()),
             }
-            if self.used_bytes() > side.shared.head.memory.max() {
+            if self.used_bytes() > side.shared.head.memory.max() || side.shared.must_give_way() {
                 progress.is_too_large = true;
                 warn!(
                     ingester = missing,

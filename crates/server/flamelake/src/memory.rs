@@ -28,10 +28,37 @@ struct DerivedLimit {
     set: fn(&mut ServerSettings, u64),
 }
 
+/// The combinations of roles that divide the memory differently.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ProcessKind {
+    OnlyIngester,
+    IngesterAndDistributor,
+    /// An ingester with a querier, a store-gateway or a compactor, which need memory for caches and merges.
+    IngesterAndReaders,
+    WithoutIngester,
+}
+
+impl ProcessKind {
+    fn of(runs: impl Fn(ClusterRole) -> bool) -> Self {
+        if !runs(ClusterRole::Ingester) {
+            Self::WithoutIngester
+        } else if [ClusterRole::Querier, ClusterRole::StoreGateway, ClusterRole::Compactor].into_iter().any(&runs) {
+            Self::IngesterAndReaders
+        } else if runs(ClusterRole::Distributor) {
+            Self::IngesterAndDistributor
+        } else {
+            Self::OnlyIngester
+        }
+    }
+}
+
 enum Share {
     /// A limit in bytes. The array gives it in 64ths of `memory.limit`: `[8, 16]` means 8/64 in a process with an ingester, and 16/64 in
     /// any other process. The second field is an upper bound in bytes (0 = no bound).
     Bytes([u64; 2], u64),
+    /// A limit of the ingester, which gets the memory of the roles that run elsewhere. The array gives it in 64ths of `memory.limit`: for a
+    /// process that is only an ingester, one that is also a distributor, and any other. The second field is an upper bound (0 = no bound).
+    OfIngester([u64; 3], u64),
     /// The size of a cache, which gets a larger fraction of a larger `memory.limit`. The first array applies to the memory up to
     /// [`BASE_BYTES`], and the second to the rest. Each array has two numbers of 64ths: one for a process with an ingester, and one for any
     /// other process.
@@ -41,13 +68,18 @@ enum Share {
     Count(u64, u64),
 }
 
-/// The settings among which `memory.limit` is divided. Their fractions, not counting the one for request bodies, must add up to less than
-/// 1. The limit for request bodies may be larger than the remainder, because requests are refused when the process is short of memory.
+/// The settings among which `memory.limit` is divided. The fractions of the roles in one process, not counting request bodies, must add up to
+/// less than 1. The limit for request bodies may be larger than the remainder, because requests are refused when memory is short.
 ///
 /// [`WITHIN_OTHERS`] has the settings whose memory is already included in one of these.
 const SHARES: [DerivedLimit; 7] = [
     bytes("server.request-bodies-bytes-max", [16, 16], 0, |to, max| to.request_bodies_bytes_max = ByteSize(max)),
-    bytes("ingester.head-bytes-max", [16, 16], 0, |to, max| to.ingester.head_bytes_max = ByteSize(max)),
+    // The ingester derives four more limits from this one, which add up to 7/8 of it (docs/design/memory.md#an-ingester).
+    DerivedLimit {
+        key: "ingester.head-bytes-max",
+        share: Share::OfIngester([32, 24, 16], 0),
+        set: |to, max| to.ingester.head_bytes_max = ByteSize(max),
+    },
     bytes("distributor.inflight-bytes-max", [8, 16], 256 << 20, |to, max| {
         to.distributor.inflight_bytes_max = ByteSize(max)
     }),
@@ -66,7 +98,11 @@ const SHARES: [DerivedLimit; 7] = [
 const WITHIN_OTHERS: [DerivedLimit; 7] = [
     // The memory of `ingester.flush-bytes` is part of `ingester.head-bytes-max`. It is capped at 512 MiB, because these rows take several
     // GiB in the write-ahead log, and a restart must read all of that.
-    bytes("ingester.flush-bytes", [2, 2], 512 << 20, |to, max| to.ingester.flush_bytes = ByteSize(max)),
+    DerivedLimit {
+        key: "ingester.flush-bytes",
+        share: Share::OfIngester([4, 3, 2], 512 << 20),
+        set: |to, max| to.ingester.flush_bytes = ByteSize(max),
+    },
     // This limits the size of an uploaded symbol file, which is held in memory while it is converted. Compressed sections of the file can
     // need more memory than that.
     bytes("symbolizer.max-symbol-size-bytes", [8, 8], 512 << 20, |to, max| {
@@ -88,7 +124,7 @@ const WITHIN_OTHERS: [DerivedLimit; 7] = [
     count(
         "store-gateway.blocks-concurrent-max",
         flamelake_store_gateway::MEMORY_PER_BLOCK_READ_BYTES,
-        16,
+        64,
         |to, max| {
             to.store_gateway.blocks_concurrent_max = max as usize;
         },
@@ -104,12 +140,19 @@ const fn count(key: &'static str, bytes_each: u64, at_most: u64, set: fn(&mut Se
 }
 
 impl Share {
-    fn of(&self, limit: u64, has_ingester: bool) -> u64 {
+    fn of(&self, limit: u64, kind: ProcessKind) -> u64 {
+        let has_ingester = kind != ProcessKind::WithoutIngester;
+        let fraction = |parts: u64, at_most: u64| {
+            let bytes = round_down_to_mib(limit / PARTS * parts);
+            if at_most == 0 { bytes } else { bytes.min(at_most) }
+        };
         match *self {
-            Self::Bytes([with, without], at_most) => {
-                let bytes = round_down_to_mib(limit / PARTS * if has_ingester { with } else { without });
-                if at_most == 0 { bytes } else { bytes.min(at_most) }
-            }
+            Self::Bytes([with, without], at_most) => fraction(if has_ingester { with } else { without }, at_most),
+            Self::OfIngester([alone, with_distributor, other], at_most) => match kind {
+                ProcessKind::OnlyIngester => fraction(alone, at_most),
+                ProcessKind::IngesterAndDistributor => fraction(with_distributor, at_most),
+                ProcessKind::IngesterAndReaders | ProcessKind::WithoutIngester => fraction(other, at_most),
+            },
             Self::Growing(of_base, of_rest) => {
                 let base = limit.min(BASE_BYTES);
                 let role = usize::from(!has_ingester);
@@ -121,11 +164,15 @@ impl Share {
 }
 
 /// Returns the share of the memory for `catalog.cache-bytes-max`. It is larger if the compactor or the store-gateway does not run in this
-/// process, because their memory is then free.
+/// process, because their memory is then free. An ingester without readers uses that memory for its rows instead.
 fn catalog_share(runs: impl Fn(ClusterRole) -> bool) -> Share {
     let elsewhere =
         [ClusterRole::Compactor, ClusterRole::StoreGateway].into_iter().filter(|role| !runs(*role)).count() as u64;
-    Share::Bytes([2 + 6 * elsewhere; 2], 2 << 30)
+    let parts = match ProcessKind::of(runs) {
+        ProcessKind::OnlyIngester | ProcessKind::IngesterAndDistributor => 4,
+        ProcessKind::IngesterAndReaders | ProcessKind::WithoutIngester => 2 + 6 * elsewhere,
+    };
+    Share::Bytes([parts; 2], 2 << 30)
 }
 
 /// Returns the fraction of `memory.limit` for `querier.cache-bytes-max`. It is larger if the process runs no ingester, store-gateway or
@@ -150,15 +197,15 @@ pub(crate) fn derive(settings: &mut ServerSettings, values: &ConfiguredValues) {
     let limit = settings.memory_limit.0;
     // The size limits of query results have no configuration key. They are derived from the memory limit that is set here.
     flamelake_runtime::memory::set_memory_limit_bytes(limit);
-    // A process without an ingester has more memory for its other roles. Ignore an invalid `target` here, because another check refuses it.
+    // A process with fewer roles has more memory for each. Ignore an invalid `target` here, because another check refuses it.
     let roles = Roles::parse(&settings.target, true);
     let runs = |role: ClusterRole| roles.as_ref().is_ok_and(|roles| roles.has(role));
-    let has_ingester = runs(ClusterRole::Ingester);
+    let kind = ProcessKind::of(runs);
     if !values.is_explicitly_set("catalog.cache-bytes-max") {
-        settings.catalog.cache_bytes_max = ByteSize(catalog_share(runs).of(limit, has_ingester));
+        settings.catalog.cache_bytes_max = ByteSize(catalog_share(runs).of(limit, kind));
     }
     if !values.is_explicitly_set("querier.cache-bytes-max") {
-        settings.querier.cache_bytes_max = ByteSize(querier_share(runs).of(limit, has_ingester));
+        settings.querier.cache_bytes_max = ByteSize(querier_share(runs).of(limit, kind));
     }
     // Without multitenancy, disable the ingestion rate limit by default, because it only protects tenants from each other. The memory
     // limits for requests and recent rows still protect the server.
@@ -169,7 +216,7 @@ pub(crate) fn derive(settings: &mut ServerSettings, values: &ConfiguredValues) {
         // For compatibility, `ingester.head-bytes-max=0` also selects the derived value.
         let is_head = bound.key == "ingester.head-bytes-max" && settings.ingester.head_bytes_max.0 == 0;
         if is_head || !values.is_explicitly_set(bound.key) {
-            (bound.set)(settings, bound.share.of(limit, has_ingester));
+            (bound.set)(settings, bound.share.of(limit, kind));
         }
     }
 }
@@ -181,7 +228,8 @@ pub(crate) fn pressure(settings: &ServerSettings) -> MemoryPressure {
 
 /// Returns the memory for the connections of all ports, not counting their requests.
 pub(crate) fn connections_bytes_max(settings: &ServerSettings, roles: &Roles) -> usize {
-    ByteSize(Share::Bytes([8, 16], 0).of(settings.memory_limit.0, roles.has(ClusterRole::Ingester))).as_usize()
+    let kind = ProcessKind::of(|role| roles.has(role));
+    ByteSize(Share::Bytes([8, 16], 0).of(settings.memory_limit.0, kind)).as_usize()
 }
 
 /// Renders the table in `docs/operations/memory.md`.
@@ -198,11 +246,14 @@ fn table() -> String {
     for bound in SHARES.iter().chain(&WITHIN_OTHERS) {
         let is_bytes = specs.iter().any(|spec| spec.key == bound.key && spec.kind == "size");
         let text = |value: u64| if is_bytes { ByteSize(value).to_string() } else { value.to_string() };
+        let most = |at_most: u64| if at_most == 0 { String::new() } else { format!(", at most {}", ByteSize(at_most)) };
         let share = match bound.share {
             Share::Bytes([with, without], at_most) => {
                 let other = if with == without { String::new() } else { format!(" ({without}/{PARTS})") };
-                let most = if at_most == 0 { String::new() } else { format!(", at most {}", ByteSize(at_most)) };
-                format!("{with}/{PARTS}{other}{most}")
+                format!("{with}/{PARTS}{other}{}", most(at_most))
+            }
+            Share::OfIngester([alone, write, other], at_most) => {
+                format!("{other}/{PARTS}, {write}/{PARTS} for `write`, {alone}/{PARTS} for `ingester`{}", most(at_most))
             }
             Share::Growing(of_base, of_rest) => {
                 let [base, rest] =
@@ -211,7 +262,8 @@ fn table() -> String {
             }
             Share::Count(each, at_most) => format!("one per {}, at most {at_most}", ByteSize(each)),
         };
-        let values: Vec<String> = examples.iter().map(|limit| text(bound.share.of(*limit, true))).collect();
+        let values: Vec<String> =
+            examples.iter().map(|limit| text(bound.share.of(*limit, ProcessKind::IngesterAndReaders))).collect();
         let _ = writeln!(out, "| `{}` | {share} | {} |", bound.key, values.join(" | "));
     }
     out
@@ -241,6 +293,21 @@ mod tests {
         let compactor = derived(&["memory.limit=2GiB", "target=compactor"]);
         assert_eq!(compactor.compactor.memory_bytes_max, ByteSize(640 << 20), "more than beside an ingester");
         assert_eq!(derived(&["ingester.head-bytes-max=1MiB"]).ingester.head_bytes_max, ByteSize(1 << 20));
+    }
+
+    #[test]
+    fn an_ingester_gets_the_memory_of_the_roles_that_run_elsewhere() {
+        let mib = |target: &str| {
+            let settings = derived(&["memory.limit=4GiB", &format!("target={target}")]);
+            let ingester = &settings.ingester;
+            [ingester.head_bytes_max, ingester.flush_bytes, settings.catalog.cache_bytes_max].map(|size| size.0 >> 20)
+        };
+        assert_eq!(mib("ingester"), [2048, 256, 256]);
+        assert_eq!(mib("write"), [1536, 192, 256]);
+        assert_eq!(mib("all"), [1024, 128, 128]);
+        for reader in ["querier", "store-gateway", "compactor"] {
+            assert_eq!(mib(&format!("ingester,{reader}"))[..2], [1024, 128]);
+        }
     }
 
     #[test]
@@ -290,15 +357,24 @@ mod tests {
     #[test]
     fn what_no_request_gives_back_leaves_a_third() {
         const SAMPLE_BYTES: u64 = 32;
-        let bytes = |bound: &DerivedLimit, limit: u64, has_ingester: bool| match bound.key {
-            "server.request-bodies-bytes-max" | "distributor.inflight-bytes-max" => 0,
-            "ingester.head-bytes-max" if !has_ingester => 0,
-            "querier.promql-samples-max" => SAMPLE_BYTES * bound.share.of(limit, has_ingester),
-            _ => bound.share.of(limit, has_ingester),
+        let bytes = |bound: &DerivedLimit, limit: u64, kind: ProcessKind| match (bound.key, kind) {
+            ("server.request-bodies-bytes-max" | "distributor.inflight-bytes-max", _) => 0,
+            ("ingester.head-bytes-max", ProcessKind::WithoutIngester) => 0,
+            ("ingester.head-bytes-max" | "symbolizer.cache-bytes-max", _) => bound.share.of(limit, kind),
+            (_, ProcessKind::OnlyIngester | ProcessKind::IngesterAndDistributor) => 0,
+            ("querier.promql-samples-max", _) => SAMPLE_BYTES * bound.share.of(limit, kind),
+            _ => bound.share.of(limit, kind),
         };
-        for (limit, has_ingester) in [(256 << 20, true), (512 << 20, true), (512 << 20, false), (8 << 30, true)] {
-            let all: u64 = SHARES.iter().map(|bound| bytes(bound, limit, has_ingester)).sum();
-            assert!(all <= limit / 3 * 2 + (1 << 20), "{all} of {limit}");
+        for (limit, kind) in [
+            (256 << 20, ProcessKind::IngesterAndReaders),
+            (512 << 20, ProcessKind::IngesterAndReaders),
+            (8 << 30, ProcessKind::IngesterAndReaders),
+            (512 << 20, ProcessKind::WithoutIngester),
+            (512 << 20, ProcessKind::OnlyIngester),
+            (512 << 20, ProcessKind::IngesterAndDistributor),
+        ] {
+            let all: u64 = SHARES.iter().map(|bound| bytes(bound, limit, kind)).sum();
+            assert!(all <= limit / 3 * 2 + (1 << 20), "{all} of {limit} for {kind:?}");
         }
     }
 

@@ -51,6 +51,11 @@ impl Budget {
         self.cores.run_with_permit(CoreConsumer::Query(tenant.clone()), part)
     }
 
+    /// See [`QueryMemoryBudget::is_process_short_of_memory`].
+    pub fn is_process_short_of_memory(&self) -> bool {
+        self.memory.is_process_short_of_memory()
+    }
+
     /// See [`QueryMemoryBudget::run_query_with_restarts`]. A query that never fits fails with `resource_exhausted`.
     pub async fn run_query<T, F: Future<Output = Result<T, StatusError>>>(
         &self,

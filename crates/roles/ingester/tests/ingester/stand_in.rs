@@ -19,7 +19,8 @@ use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults,
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_query_model::query::{PartialResult, Query, Selection, kind};
 use flamelake_runtime::clock::SystemClock;
-use flamelake_runtime::query_memory::QueryMemoryAccount;
+use flamelake_runtime::memory::MemoryPressure;
+use flamelake_runtime::query_memory::{QueryMemoryAccount, QueryMemoryBudget};
 use flamelake_testkit::ProfileFrameBuilder;
 use object_store::memory::InMemory;
 use prometheus::Registry;
@@ -36,6 +37,10 @@ pub(crate) fn tenant() -> TenantId {
 
 impl Process {
     async fn start(name: &str, bucket: &Bucket, log_url: &str, head_bytes_max: u64) -> Self {
+        Self::with_budget(name, bucket, log_url, head_bytes_max, Budget::without_memory_limit()).await
+    }
+
+    async fn with_budget(name: &str, bucket: &Bucket, log_url: &str, head_bytes_max: u64, budget: Budget) -> Self {
         let clock = SystemClock::shared();
         let registry = Registry::new();
         let flush_interval = Duration::from_millis(1);
@@ -50,7 +55,7 @@ impl Process {
             registrar: Arc::new(NoopRingRegistrar),
             clock,
             registry: registry.clone(),
-            budget: Budget::without_memory_limit(),
+            budget,
         };
         let config = IngesterConfig { head_bytes_max: ByteSize(head_bytes_max), ..IngesterConfig::default() };
         let ingester = Arc::new(Ingester::start(name, config, journal, deps).await.unwrap());
@@ -66,7 +71,10 @@ impl Process {
     }
 
     async fn push_function(&self, service: &str, function: &str) {
-        let id = service.bytes().chain(function.bytes()).fold(7, |id, byte| id * 31 + u128::from(byte));
+        let id = service
+            .bytes()
+            .chain(function.bytes())
+            .fold(7, |id: u128, byte| id.wrapping_mul(31).wrapping_add(byte.into()));
         let frame = ProfileFrameBuilder::cpu(service)
             .folded_stacks(&format!("main;{function} 1"))
             .id_from_number(id)
@@ -191,6 +199,33 @@ async fn an_ingester_that_cannot_answer_returns_an_error() {
     let on_disk = Process::start("disk", &bucket, &format!("file://{}", dir.path().display()), 64 << 20).await;
     let error = on_disk.query_for_peer("one", on_disk.plan().await).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::Unimplemented, "an empty answer would be wrong: {error}");
+}
+
+#[tokio::test]
+async fn the_rows_of_another_ingester_give_way_when_the_process_is_short_of_memory() {
+    const SERVICES: usize = 40;
+    const NAME_BYTES: usize = 50_000;
+    for is_short in [false, true] {
+        let bucket = Bucket::in_memory();
+        let one = Process::in_bucket("one", &bucket).await;
+        for number in 0..SERVICES {
+            one.push_function(&format!("service-{number}"), &"f".repeat(NAME_BYTES)).await;
+        }
+        drop(one);
+        let pressure = MemoryPressure::with_limit_and_usage_probe(1 << 40, move || Some(u64::from(is_short) << 40));
+        let budget = Budget::new(QueryMemoryBudget::new(u64::MAX, pressure, SystemClock::shared()));
+        // The names alone take nearly a third of what the rows of another ingester may use.
+        let head_bytes_max = (4 * SERVICES * NAME_BYTES) as u64 * 7 / 2;
+        let two = Process::with_budget("two", &bucket, "bucket", head_bytes_max, budget).await;
+
+        let answer = two.query_for_peer("one", two.plan().await).await;
+        let expected = if is_short { Err(ErrorCode::ResourceExhausted) } else { Ok(SERVICES) };
+        assert_eq!(answer.map(|services| services.split(' ').count()).map_err(|error| error.code), expected);
+
+        assert_eq!(two.ingester.recover_orphaned_logs("one").await.unwrap(), SERVICES as u64);
+        let blocks = two.catalog.load(&tenant()).await.unwrap().blocks.len();
+        assert!(if is_short { (2..=4).contains(&blocks) } else { blocks == 1 }, "{blocks} blocks");
+    }
 }
 
 #[tokio::test]
