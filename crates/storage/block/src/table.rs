@@ -7,7 +7,7 @@ use arrow_schema::{DataType, Field, Fields, Schema, SchemaRef};
 use crate::meta::{PartitionRowRanges, RowRange};
 
 /// A table of a block. Each table is one Parquet file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Table {
     Series,
     Profiles,
@@ -55,6 +55,10 @@ pub(crate) const OPTIONAL_TABLES: [Table; 5] =
 
 /// The last column of `profiles`. Only [some blocks](crate::meta::BlockMeta::has_sizes) have it.
 pub(crate) const SIZE_COLUMN: &str = "received_bytes";
+
+/// The columns of `samples` that hold the ids of spans and traces.
+pub(crate) const SPAN_COLUMN: &str = "span_id";
+pub(crate) const TRACE_COLUMN: &str = "trace_id";
 
 /// The columns of `pushes` after `part`.
 pub(crate) const PUSH_COLUMNS: [&str; 9] =
@@ -169,8 +173,8 @@ impl Table {
                 column("profile", UInt32, Delta),
                 column("stack", UInt32, Measured),
                 column("value", Int64, Measured),
-                optional("span_id", UInt64, Plain),
-                optional("trace_id", DataType::FixedSizeBinary(16), Dictionary),
+                optional(SPAN_COLUMN, UInt64, Plain),
+                optional(TRACE_COLUMN, DataType::FixedSizeBinary(16), Plain),
             ],
             Self::Stacks => vec![
                 column("part", UInt16, Dictionary),

@@ -3,6 +3,7 @@
 //! A *partition* holds the rows of one service together with the symbols that they use. A *rollup* is a precomputed sum of the samples in
 //! a time bucket, which a query reads instead of the individual profiles.
 
+mod bloom_filters;
 mod column;
 mod numbers;
 mod pages;

@@ -13,6 +13,8 @@ use super::service_rollups::ServiceRollups;
 
 /// Number of samples that are buffered before they are passed on.
 const BATCH_ROWS: usize = 64 * 1024;
+/// The same for samples with span ids or trace ids. Their row groups are smaller, and a row group can end only after a batch.
+const ID_BATCH_ROWS: usize = 8 * 1024;
 
 /// Collects profiles and series, and passes samples on in batches.
 pub(super) struct SeriesWriter {
@@ -95,7 +97,7 @@ impl SeriesWriter {
             first_sample,
             samples_total,
             samples_done: 0,
-            samples: Samples::new(samples_total),
+            samples: Samples::new(samples_total, BATCH_ROWS),
             profiles: Profiles::default(),
             series: Series::default(),
             service_name,
@@ -117,8 +119,10 @@ impl SeriesWriter {
         self.start_series(&rows, scale.value());
         for row in &rows.profiles {
             self.write_profile(row, &rows, scale, new_stacks);
-            if self.samples.stack.len() >= BATCH_ROWS {
-                let next = Samples::new(self.samples_total.saturating_sub(self.samples_done));
+            let has_ids = !self.samples.span.is_empty() || !self.samples.trace.is_empty();
+            let batch_rows = if has_ids { ID_BATCH_ROWS } else { BATCH_ROWS };
+            if self.samples.stack.len() >= batch_rows {
+                let next = Samples::new(self.samples_total.saturating_sub(self.samples_done), batch_rows);
                 sink(std::mem::replace(&mut self.samples, next).into_columns(self.part));
             }
         }
@@ -203,8 +207,8 @@ impl SeriesWriter {
 
 impl Samples {
     /// Reserves room for one batch, but not for more than the `remaining` samples, because the columns keep their capacity.
-    fn new(remaining: u64) -> Self {
-        let rows = remaining.min((BATCH_ROWS + BATCH_ROWS / 8) as u64) as usize;
+    fn new(remaining: u64, batch_rows: usize) -> Self {
+        let rows = remaining.min((batch_rows + batch_rows / 8) as u64) as usize;
         Self { stack: Vec::with_capacity(rows), value: Vec::with_capacity(rows), ..Self::default() }
     }
 

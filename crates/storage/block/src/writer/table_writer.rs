@@ -14,6 +14,7 @@ use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterPrope
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::{ColumnPath, TypePtr};
 
+use super::bloom_filters::BloomFilters;
 use super::column::{Column, Run};
 use super::numbers::{encode_numbers, is_plain_number};
 use super::pages::PageChunk;
@@ -22,13 +23,18 @@ use super::run_pages::{encode_nulls, encode_runs};
 use super::spool::Spool;
 use crate::checksum::CHUNK_BYTES;
 use crate::meta::FileMeta;
-use crate::table::{ColumnEncoding, SIZE_COLUMN, Table};
+use crate::table::{ColumnEncoding, SIZE_COLUMN, SPAN_COLUMN, TRACE_COLUMN, Table};
 
 /// The minimum number of rows for which a partition gets a Parquet row group of its own. Smaller partitions share a row group, so that the
 /// file's footer stays small.
 const GROUP_ROWS_MIN: u64 = 64 * 1024;
 /// Number of rows at which a row group is written. It also limits how much uncompressed data the writer holds.
 const GROUP_ROWS_MAX: u64 = 1024 * 1024;
+/// A search for a span or a trace reads a whole row group. So samples with such ids are divided into this many row groups per partition.
+/// One of them is then about as large as all Bloom filters of the partition, which the search reads first.
+const ID_GROUPS_PER_PARTITION: u64 = 32;
+/// Samples with ids are not divided into row groups of fewer rows, so that the footer stays small.
+const ID_GROUP_ROWS_MIN: u64 = 3 * PAGE_ROWS_MAX as u64;
 /// A row group that small partitions share is written once it takes this many bytes of memory. A limit on rows is not enough, because rows
 /// with long names or labels can be large.
 const GROUP_BYTES_MAX: usize = 16 << 20;
@@ -57,6 +63,12 @@ pub(super) struct TableWriter {
     pending: PendingRows,
     /// Whether the current partition has row groups of its own.
     is_large_partition: bool,
+    /// The positions of the columns with span ids and trace ids. Only `samples` has them.
+    id_columns: Vec<usize>,
+    /// Whether the current row group has ids, and the number of rows at which such a row group is written.
+    has_pending_ids: bool,
+    id_group_rows: u64,
+    filters: BloomFilters,
     rows: u64,
 }
 
@@ -69,6 +81,7 @@ impl TableWriter {
         let properties = Arc::new(base_properties().build());
         let file = SerializedFileWriter::new(Spool::default(), Arc::clone(&parquet_schema), properties)?;
         let columns = columns.into_iter().map(|(field, coding)| (field.name().clone(), coding)).collect();
+        let id_columns = [SPAN_COLUMN, TRACE_COLUMN].iter().filter_map(|name| schema.index_of(name).ok()).collect();
         Ok(Self {
             table,
             schema,
@@ -77,6 +90,10 @@ impl TableWriter {
             file,
             pending: PendingRows::default(),
             is_large_partition: false,
+            id_columns,
+            has_pending_ids: false,
+            id_group_rows: ID_GROUP_ROWS_MIN,
+            filters: BloomFilters::default(),
             rows: 0,
         })
     }
@@ -96,6 +113,7 @@ impl TableWriter {
             self.flush()?;
         }
         self.is_large_partition = rows >= GROUP_ROWS_MIN;
+        self.id_group_rows = (rows / ID_GROUPS_PER_PARTITION).clamp(ID_GROUP_ROWS_MIN, GROUP_ROWS_MAX);
         Ok(())
     }
 
@@ -114,8 +132,10 @@ impl TableWriter {
             return Ok(());
         }
         self.rows += rows as u64;
+        self.has_pending_ids |= self.id_columns.iter().any(|at| matches!(columns[*at], Column::Values(_)));
         self.pending.push(columns, fields)?;
-        if self.pending.rows() >= GROUP_ROWS_MAX { self.flush() } else { Ok(()) }
+        let rows_max = if self.has_pending_ids { self.id_group_rows } else { GROUP_ROWS_MAX };
+        if self.pending.rows() >= rows_max { self.flush() } else { Ok(()) }
     }
 
     pub(super) fn end_partition(&mut self) -> Result<()> {
@@ -125,9 +145,8 @@ impl TableWriter {
 
     pub(super) fn finish(mut self) -> Result<(FileMeta, Bytes)> {
         self.flush()?;
-        let footer_start = self.file.bytes_written() as u64;
-        self.file.finish()?;
-        let (bytes, crc32c, rest) = std::mem::take(self.file.inner_mut()).finish();
+        let (content, footer_start) = self.filters.finish_file(self.file)?;
+        let (bytes, crc32c, rest) = content.finish();
         let name = self.table.file_name();
         let rows = self.rows;
         let meta = FileMeta { name, bytes, rows, footer_start, checksum_chunk_bytes: CHUNK_BYTES, crc32c };
@@ -145,7 +164,12 @@ impl TableWriter {
         if rows == 0 {
             return Ok(());
         }
-        let chunks = self.encode(pending.into_columns(self.schema.fields()), rows)?;
+        let columns = pending.into_columns(self.schema.fields());
+        self.has_pending_ids = false;
+        for &at in &self.id_columns {
+            self.filters.add(at, self.file.flushed_row_groups().len(), &columns[at])?;
+        }
+        let chunks = self.encode(columns, rows)?;
         let mut group = self.file.next_row_group()?;
         for chunk in chunks {
             match chunk {
@@ -191,6 +215,10 @@ impl TableWriter {
         }
         for (_, column) in WITHOUT_STATISTICS.iter().filter(|(table, _)| *table == self.table) {
             properties = properties.set_column_statistics_enabled(ColumnPath::from(*column), EnabledStatistics::None);
+        }
+        // Ids are random, so the minimum and maximum of a page say nothing. The count of nulls shows which row groups have no ids.
+        for column in [SPAN_COLUMN, TRACE_COLUMN] {
+            properties = properties.set_column_statistics_enabled(ColumnPath::from(column), EnabledStatistics::Chunk);
         }
         let mut prepared = Vec::with_capacity(columns.len());
         for (at, pieces) in columns.into_iter().enumerate() {
