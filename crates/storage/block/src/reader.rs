@@ -1,7 +1,7 @@
 //! Reads rows from the files of a block.
 //!
 //! Reading is lazy, and every byte is verified against `block.json`. The reader caches footers and each partition's series, profiles and
-//! symbols. It also caches stacks and values if they are small. A damaged file causes an error that names the file, never a panic.
+//! symbols. It can also cache the samples that it has read. A damaged file causes an error that names the file, never a panic.
 
 mod file;
 mod read_counter;
@@ -10,8 +10,9 @@ mod windows;
 mod symbols;
 mod index;
 mod samples;
-mod cached_samples;
 mod piece_cache;
+mod sample_reads;
+mod id_search;
 mod rollups;
 mod summed;
 mod sums;
@@ -28,12 +29,13 @@ use std::sync::{Arc, OnceLock};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::{ErrorCode, HasErrorCode, TenantId, TimestampNs};
 use flamelake_object_storage::{Bucket, StorageError};
-use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, boxed, yield_to_other_tasks};
+use flamelake_runtime::boxed;
 use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
 use tokio::sync::OnceCell;
 
-use self::cached_samples::SampleCache;
 use self::file::BlockFile;
+use self::id_search::FilterCache;
+pub use self::id_search::{RequiredId, RowsWithIds};
 use self::index::{PartitionIndex, ProfileIndex, SERIES_COLUMNS, SeriesIndex, profile_columns};
 pub use self::lost_meta::derive_block_meta;
 use self::piece_cache::PieceCache;
@@ -42,8 +44,8 @@ pub use self::read_counter::ReadCounter;
 use self::rollups::{ROLLUP_COLUMNS, Rollups};
 pub use self::salvage::SalvageLevel;
 use self::salvage::{Salvage, SalvagedSymbols};
-pub use self::sample_prefetch::{SampleFetchPlan, SelectedSeriesInPartition};
-use self::samples::{Piece, Samples, batches, column_names, piece_positions, pieces};
+pub use self::sample_prefetch::{SampleFetchPlan, SampleFetchPlanner};
+pub use self::sample_reads::SampleSelection;
 use self::symbols::{BlockSymbols, FunctionTree, LocationTable};
 use self::table_reader::TableReader;
 use crate::meta::{BLOCK_META_FILE_NAME, BlockMeta, FileMeta, PartitionMeta, RowRange, Ulid};
@@ -51,9 +53,8 @@ use crate::sums::ProfileTotalsRow;
 use crate::table::{OPTIONAL_TABLES, TABLES, Table};
 use crate::writer::block_folder;
 
-/// Maximum memory that one reader uses to cache decoded samples, over all partitions. This cache holds either all samples of a profile type
-/// in a partition, or none of them.
-const KEPT_SAMPLE_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Bloom filters get `1 / FILTER_SHARE` of a reader's cache of samples.
+const FILTER_SHARE: usize = 4;
 /// Maximum number of uncached samples that are decoded at once.
 const BATCH_SAMPLES_MAX: u64 = 1024 * 1024;
 /// The columns of the table `frames` that are needed to decode locations.
@@ -122,14 +123,12 @@ pub struct BlockReader {
     tables: Vec<(Table, Arc<BlockFile>, OnceCell<TableReader>)>,
     /// The cached data of each partition, indexed by the partition's number.
     partitions: Vec<PartitionCache>,
-    /// The size in bytes of the data that this reader has cached. It includes `kept_sample_bytes`, the size of the cached samples. It
-    /// excludes `pieces`, the separate cache for the samples of individual profiles.
+    /// The size in bytes of the data that this reader has cached, except for `pieces` and `filters`.
     kept_bytes: AtomicUsize,
-    kept_sample_bytes: AtomicUsize,
-    kept_sample_bytes_max: usize,
     /// While the reader uses more memory than this limit, symbols are decoded for each use instead of being cached.
     kept_bytes_max: usize,
     pieces: PieceCache,
+    filters: FilterCache,
     /// Set if the reader skips what is damaged, instead of failing.
     salvage: Option<Salvage>,
 }
@@ -145,10 +144,7 @@ struct PartitionCache {
     locations: OnceCell<Arc<BlockSymbols>>,
     /// The symbols that a salvaging reader has made in place of damaged ones.
     salvaged: OnceCell<SalvagedSymbols>,
-    samples: SampleCache,
     rollups: OnceCell<Rollups>,
-    /// The cached stacks and values of the partition's rollups (precomputed sums of samples over time).
-    sums: SampleCache,
     service_rollups: OnceCell<Rollups>,
     /// The cached rows of the table `pushes` (precomputed totals of profiles), with one entry for each of its eight sections. The array is
     /// allocated lazily, because most partitions of a large block do not need it.
@@ -197,31 +193,24 @@ impl BlockReader {
         tables.extend(optional.map(|(table, meta)| open(table, meta)));
         let partitions = meta.partitions.iter().map(|_| PartitionCache::default()).collect();
         let kept_bytes = AtomicUsize::new(bytes.len() * 2);
-        let kept_sample_bytes = AtomicUsize::new(0);
-        let kept_sample_bytes_max = KEPT_SAMPLE_BYTES_MAX;
-        let pieces = PieceCache::default();
         Ok(Self {
             meta,
             tables,
             partitions,
             kept_bytes,
-            kept_sample_bytes,
-            kept_sample_bytes_max,
             kept_bytes_max: usize::MAX,
-            pieces,
+            pieces: PieceCache::new(0),
+            filters: FilterCache::new(0),
             salvage: None,
         })
     }
 
-    /// Sets the size in bytes of the cache for decoded samples, which helps a reader that serves many queries.
-    ///
-    /// The cache has two parts. The first takes up to three quarters, and holds either all samples of a profile type in a partition or
-    /// none. The second holds the individual profiles and precomputed sums that [`read_samples_using_rollups`](Self::read_samples_using_rollups) has read
-    /// most recently.
+    /// Gives the reader a cache of `bytes_max` bytes for the samples and the Bloom filters that it has read last. That helps a reader that
+    /// serves many queries.
     #[must_use]
     pub fn with_sample_cache(self, bytes_max: usize) -> Self {
-        let kept_sample_bytes_max = (bytes_max / 4 * 3).min(KEPT_SAMPLE_BYTES_MAX);
-        Self { kept_sample_bytes_max, pieces: PieceCache::new(bytes_max - kept_sample_bytes_max), ..self }
+        let filter_bytes = bytes_max / FILTER_SHARE;
+        Self { pieces: PieceCache::new(bytes_max - filter_bytes), filters: FilterCache::new(filter_bytes), ..self }
     }
 
     /// Stops caching symbols once the reader's cached data exceeds `kept_bytes_max` bytes. Without this limit, one block with many services
@@ -281,21 +270,8 @@ impl BlockReader {
         columns: OptionalSampleColumns,
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
     ) -> Result<(), ReadError> {
-        let index = self.index(partition_number).await?;
-        let wanted = pieces(index, series_indexes, from, to);
-        if wanted.is_empty() {
-            return Ok(());
-        }
-        if let Some(salvage) = &self.salvage {
-            return Box::pin(self.salvage_samples(salvage, partition_number, &wanted, columns, sink)).await;
-        }
-        if columns == OptionalSampleColumns::default() {
-            return self.emit_samples(partition_number, index, &wanted, sink).await;
-        }
-        for batch in batches(&wanted, BATCH_SAMPLES_MAX) {
-            self.read_batch(partition_number, Table::Samples, Some(index), &batch, columns, sink).await?;
-        }
-        Ok(())
+        let selection = SampleSelection { partition_number, series_indexes, from, to, rows_with_ids: None };
+        self.read_selected_samples(selection, columns, sink).await
     }
 
     /// Whether the samples of a partition may have span or trace ids.
@@ -358,13 +334,12 @@ impl BlockReader {
     /// Returns the memory of the cached data in bytes, which changes as the reader is used. A cache of readers uses it as the size of this
     /// entry.
     pub fn memory_bytes(&self) -> usize {
-        self.kept_bytes.load(Ordering::Relaxed) + self.pieces.memory_bytes()
+        self.kept_bytes.load(Ordering::Relaxed) + self.pieces.memory_bytes() + self.filters.memory_bytes()
     }
 
     /// Drops the cached data of one partition. Meant for callers that scan a block once.
     pub fn evict_partition(&mut self, partition_number: u16) {
         let Some(kept) = self.partitions.get_mut(partition_number as usize).map(std::mem::take) else { return };
-        let samples = kept.samples.memory_bytes() + kept.sums.memory_bytes();
         let location_tables =
             [&kept.frames, &kept.locations].into_iter().filter_map(|symbols| symbols.get()?.location_table.as_ref());
         let location_table: usize = location_tables.map(LocationTable::memory_bytes).sum();
@@ -377,8 +352,7 @@ impl BlockReader {
                 .get()
                 .map_or(0, |all| all.iter().filter_map(OnceCell::get).map(|rows| size_of_val(&**rows)).sum())
             + kept.rollups.get().map_or(0, Rollups::memory_bytes);
-        *self.kept_sample_bytes.get_mut() -= samples;
-        *self.kept_bytes.get_mut() -= samples + location_table + trees + index;
+        *self.kept_bytes.get_mut() -= location_table + trees + index;
     }
 
     fn count_cached(&self, bytes: usize) {
@@ -407,6 +381,13 @@ impl BlockReader {
     fn rows(&self, part: u16, table: Table) -> Result<Range<u64>, ReadError> {
         let rows = table.rows(&self.partition(part)?.tables);
         Ok(rows.first..rows.first + rows.count)
+    }
+
+    /// Returns which part of a partition's time range is within `[from, to]`, from 0 to 1.
+    fn share_of_time(&self, part: u16, from: TimestampNs, to: TimestampNs) -> Result<f64, ReadError> {
+        let PartitionMeta { min_time_ns, max_time_ns, .. } = *self.partition(part)?;
+        let length = |first: i64, last: i64| last.saturating_sub(first).saturating_add(1).max(0) as f64;
+        Ok(length(from.0.max(min_time_ns), to.0.min(max_time_ns)) / length(min_time_ns, max_time_ns).max(1.0))
     }
 
     fn has_table(&self, table: Table) -> bool {
@@ -544,61 +525,6 @@ impl BlockReader {
             tables.2.read(&["system_name", "filename", "start_line"], &function_rows),
         )?;
         LocationTable::decode(stacks.as_mut(), &frames, &functions)
-    }
-
-    fn count_cached_samples(&self, samples: &Samples) {
-        self.count_cached(samples.memory_bytes());
-        self.kept_sample_bytes.fetch_add(samples.memory_bytes(), Ordering::Relaxed);
-    }
-
-    /// Returns how many more bytes of samples can be cached.
-    fn sample_room(&self) -> usize {
-        self.kept_sample_bytes_max.saturating_sub(self.kept_sample_bytes.load(Ordering::Relaxed))
-    }
-
-    async fn read_samples(
-        &self,
-        part: u16,
-        table: Table,
-        rows: &[Range<u64>],
-        columns: OptionalSampleColumns,
-    ) -> Result<Samples, ReadError> {
-        let stacks = self.rows(part, Table::Stacks)?;
-        let stack_count = u32::try_from(stacks.end - stacks.start).unwrap_or(u32::MAX);
-        let table = self.table(table).await?;
-        let columns = table.present_columns(columns, rows);
-        let mut read = table.read(&column_names(columns), rows).await?;
-        Samples::decode(&mut read, columns, stack_count)
-    }
-
-    /// Reads the samples of the profiles in `batch`, passes them to `sink`, and also returns them.
-    ///
-    /// A block stores each value divided by the scale factor of its series. If `index` is given, it provides these factors and the original
-    /// values are restored. Otherwise the values are returned as stored.
-    async fn read_batch(
-        &self,
-        part: u16,
-        table: Table,
-        index: Option<PartitionIndex<'_>>,
-        batch: &[Piece<'_>],
-        columns: OptionalSampleColumns,
-        sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
-    ) -> Result<Samples, ReadError> {
-        let first = self.rows(part, table)?.start;
-        let in_file = |piece: &Piece<'_>| first + piece.rows().start..first + piece.rows().end;
-        let rows: Vec<Range<u64>> = batch.iter().map(in_file).collect();
-        let mut samples = self.read_samples(part, table, &rows, columns).await?;
-        let mut since_pause = 0;
-        for (piece, rows) in piece_positions(batch) {
-            since_pause += rows.len();
-            samples.multiply(rows.clone(), index.map_or(1, |index| index.scale(piece.series)));
-            samples.emit(piece.series, piece.profiles, rows, sink);
-            if since_pause >= LOOP_ITERATIONS_BETWEEN_YIELDS {
-                yield_to_other_tasks().await;
-                since_pause = 0;
-            }
-        }
-        Ok(samples)
     }
 }
 

@@ -3,12 +3,15 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use flamelake_block::meta::PartitionMeta;
 use flamelake_block::reader::{
-    BlockReader, PartitionDataToRead, PrefetchedBuffers, READ_AHEAD_BYTES_MAX, SampleFetchPlan, SampleGranularity,
-    SelectedSeriesInPartition,
+    BlockReader, PartitionDataToRead, PrefetchedBuffers, READ_AHEAD_BYTES_MAX, RowsWithIds, SampleFetchPlan,
+    SampleFetchPlanner, SampleGranularity, SampleSelection,
 };
 use flamelake_block::sums::PrecomputedSumsKind;
 use flamelake_model::TimestampNs;
@@ -19,9 +22,13 @@ use flamelake_runtime::boxed;
 use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
 use futures::FutureExt as _;
 
-use crate::block_source::partition_info;
+use crate::block_source::{block_part, partition_info};
+use crate::grid::TimeGrid;
 use crate::id_filter::ID_COLUMNS;
+use crate::id_search::IdSearch;
 use crate::labels::needs_series;
+use crate::partition_sum::starts_from_sums;
+use crate::process_filter::ProcessFilteredSource;
 use crate::sample_filter::RowFilter;
 use crate::select::{SeriesFilter, reads_rollups, select_series};
 use crate::shown_functions::as_hiding_filter;
@@ -50,6 +57,8 @@ pub struct BlockReadPlan {
     /// Keeps the block's prefetched tables of series, profiles and precomputed sums in memory. It is set if planning had to read the
     /// series' labels to find the matching partitions.
     index: Option<PrefetchedBuffers>,
+    /// The rows that may have the span ids or trace ids that the query selects. All rows count in a partition that is not listed.
+    rows_with_ids: RowsWithIds,
 }
 
 impl BlockReadPlan {
@@ -75,14 +84,46 @@ impl BlockReadPlan {
             needs.symbols = Some(SymbolDetailLevel::Locations);
         }
         // Partition numbers in a block have 16 bits.
-        let mut parts: Vec<u16> = admitted.iter().filter_map(|partition| u16::try_from(partition.part).ok()).collect();
-        let mut index = None;
-        if !filter.selects_only_by_service() && needs != PartitionDataToRead::default() {
-            index = Some(reader.prefetch_index(&parts, needs).boxed().await?);
+        let parts: Vec<u16> = admitted.iter().filter_map(|partition| u16::try_from(partition.part).ok()).collect();
+        let search = IdSearch::new(query);
+        let may_skip_partitions = search.as_ref().is_some_and(|search| search.may_skip_partitions);
+        let match_labels = async {
+            if filter.selects_only_by_service() || needs == PartitionDataToRead::default() {
+                return Ok(None);
+            }
+            // A search for an id skips most partitions, so it does not fetch their profiles yet.
+            let index_needs = if may_skip_partitions { PartitionDataToRead::default() } else { needs };
+            let index = reader.prefetch_index(&parts, index_needs).boxed().await?;
             let selected = select_series(&PartitionSubsetView::new(reader, &parts), &filter).await?;
-            parts = selected.iter().filter_map(|partition| u16::try_from(partition.part).ok()).collect();
+            Ok::<_, ProfileSourceError>(Some((index, selected)))
+        };
+        let find_ids = async {
+            let Some(search) = &search else { return Ok(RowsWithIds::default()) };
+            Ok(reader.find_rows_with_ids(&parts, &search.required, filter.from, filter.to).await?)
+        };
+        let (matched, rows_with_ids) = futures::try_join!(match_labels, find_ids)?;
+
+        let mut plan = Self { parts, needs, index: None, rows_with_ids };
+        if let Some((index, selected)) = matched {
+            plan.index = Some(index);
+            plan.parts = selected.iter().filter_map(|partition| u16::try_from(partition.part).ok()).collect();
+            for partition in selected.iter().filter(|it| search.as_ref().is_some_and(|search| !search.applies_to(it))) {
+                plan.rows_with_ids.by_partition.remove(&(partition.part as u16));
+            }
+        } else if search.is_none() && needs.samples.is_some() {
+            plan.needs.range_of_whole_services = Some((filter.from, filter.to));
         }
-        Ok(Some(Self { parts, needs, index }))
+        if may_skip_partitions {
+            plan.parts.retain(|part| plan.rows_with_ids.by_partition.get(part).is_none_or(|rows| !rows.is_empty()));
+        }
+        Ok(Some(plan))
+    }
+
+    /// Returns the source on which the query runs for the partitions `partition_numbers`, which must be in ascending order. It leaves out
+    /// samples that cannot have the query's ids.
+    pub fn view<'a>(&'a self, reader: &'a BlockReader, partition_numbers: &'a [u16]) -> PartitionSubsetView<'a> {
+        let rows_with_ids = Some(&self.rows_with_ids.by_partition);
+        PartitionSubsetView { rows_with_ids, ..PartitionSubsetView::new(reader, partition_numbers) }
     }
 
     /// Estimates the cost of running the query on one partition. The unit is the time that it takes to add up one sample.
@@ -99,6 +140,20 @@ impl BlockReadPlan {
             .saturating_add(if_read(self.needs.profiles, partition.profiles))
             .saturating_add(if_read(self.needs.functions, partition.tables.functions.count));
         rows.saturating_mul(ROW_WORK)
+    }
+
+    /// Returns the partitions on which one call of the engine runs for `batch`. These are usually the batch itself. If the query
+    /// [needs whole services](Query::needs_whole_services), all partitions of a service run with the batch that has its first.
+    pub fn list_partitions_to_run(&self, reader: &BlockReader, query: &Query, batch: &[u16]) -> Vec<u16> {
+        if !query.needs_whole_services() {
+            return batch.to_vec();
+        }
+        let mut first_parts = std::collections::HashMap::new();
+        let runs_now = |part: &u16| {
+            let service = &reader.meta().partitions[usize::from(*part)].service_name;
+            batch.binary_search(first_parts.entry(service).or_insert(*part)).is_ok()
+        };
+        self.parts.iter().copied().filter(runs_now).collect()
     }
 
     /// Splits the planned partitions into batches that are each small enough to be prefetched at once.
@@ -164,19 +219,55 @@ impl BlockReadPlan {
         };
         let has_sums = |part: &u16| reader.meta().partitions[usize::from(*part)].tables.service_step_s > 0;
         let sums = filter.sums.filter(|_| partition_numbers.iter().any(has_sums));
-        if sums.is_none() && !reader.has_uncached_samples(partition_numbers, samples)? {
-            return Ok(SampleFetchPlan::default());
+        let view = self.view(reader, partition_numbers);
+        let mut planner = SampleFetchPlanner::new(reader, samples);
+        for partition in select_series(&view, &filter).await? {
+            let partition_number = partition.part as u16;
+            if let Some(PrecomputedSumsKind::Stacks(cells)) = sums {
+                planner.add_service_rollups(partition_number, &partition.series, cells).await?;
+                continue;
+            }
+            // The time range of a read decides which rollups it uses. So plan the same reads as the query will make.
+            let series_by_range = match query.process_filter() {
+                Some(processes) => {
+                    let source = ProcessFilteredSource { source: &view, filter: processes };
+                    source.plan(partition.part, &partition.series, filter.from, filter.to).await?
+                }
+                None => BTreeMap::from([((filter.from, filter.to), partition.series)]),
+            };
+            let stored = &reader.meta().partitions[usize::from(partition_number)];
+            for (range, series) in &series_by_range {
+                for (from, to) in split_into_reads(query, samples, stored, *range) {
+                    planner.add_samples(view.select(partition_number, series, from, to)).await?;
+                }
+            }
         }
-        let selected = select_series(&PartitionSubsetView::new(reader, partition_numbers), &filter).await?;
-        let wanted: Vec<SelectedSeriesInPartition<'_>> = selected
-            .iter()
-            .map(|it| SelectedSeriesInPartition { partition_number: it.part as u16, series_indexes: &it.series })
-            .collect();
-        if let Some(PrecomputedSumsKind::Stacks(cells)) = sums {
-            return Ok(reader.plan_service_rollup_fetch(&wanted, cells).await?);
-        }
-        Ok(reader.plan_sample_fetch(&wanted, filter.from, filter.to, samples).boxed().await?)
+        Ok(planner.finish())
     }
+}
+
+/// Divides a time range into the ranges for which a query reads a partition's rollups. A query for sums over time reads each bucket alone.
+fn split_into_reads(
+    query: &Query,
+    samples: SampleGranularity,
+    partition: &PartitionMeta,
+    (from, to): (TimestampNs, TimestampNs),
+) -> Vec<(TimestampNs, TimestampNs)> {
+    let uses_rollups = samples == SampleGranularity::Summed && !partition.tables.rollups.is_empty();
+    if let Reads::SumsOverTime(series) = query.reads()
+        && uses_rollups
+        && !starts_from_sums(query)
+    {
+        let grid = TimeGrid::new(query.selection.range, series.step_ms).clip_to(query.filter.within);
+        // The range can end after the last bucket.
+        let last_ns = to.0.min(partition.max_time_ns);
+        let first = grid.bucket(from.0.max(partition.min_time_ns));
+        let next =
+            |bucket: &u64| grid.bucket(grid.bucket_bounds(*bucket).1.0.checked_add(1).filter(|it| *it <= last_ns)?);
+        let bounds = std::iter::successors(first, next).map(|bucket| grid.bucket_bounds(bucket));
+        return bounds.map(|(first, last)| (first.max(from), last.min(to))).collect();
+    }
+    vec![(from, to)]
 }
 
 /// Whether the answer to a query can depend on the names of functions.
@@ -246,6 +337,8 @@ fn samples(filter: &SampleFilter) -> SampleGranularity {
 pub struct PartitionSubsetView<'a> {
     block: &'a BlockReader,
     parts: &'a [u16],
+    /// See [`BlockReadPlan::view`].
+    rows_with_ids: Option<&'a BTreeMap<u16, Vec<Range<u64>>>>,
 }
 
 impl std::fmt::Debug for PartitionSubsetView<'_> {
@@ -257,7 +350,12 @@ impl std::fmt::Debug for PartitionSubsetView<'_> {
 impl<'a> PartitionSubsetView<'a> {
     /// Creates a view of the partitions `partition_numbers`, which must be in ascending order.
     pub fn new(block: &'a BlockReader, partition_numbers: &'a [u16]) -> Self {
-        Self { block, parts: partition_numbers }
+        Self { block, parts: partition_numbers, rows_with_ids: None }
+    }
+
+    fn select<'s>(&'s self, part: u16, series: &'s [u32], from: TimestampNs, to: TimestampNs) -> SampleSelection<'s> {
+        let rows_with_ids = self.rows_with_ids.and_then(|rows| rows.get(&part)).map(Vec::as_slice);
+        SampleSelection { partition_number: part, series_indexes: series, from, to, rows_with_ids }
     }
 
     fn source(&self) -> &dyn ProfileSource {
@@ -305,7 +403,7 @@ impl ProfileSource for PartitionSubsetView<'_> {
         columns: OptionalSampleColumns,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), ProfileSourceError> {
-        self.source().samples(part, series, from, to, columns, sink).await
+        Ok(self.block.read_selected_samples(self.select(block_part(part)?, series, from, to), columns, sink).await?)
     }
 
     async fn summed(

@@ -78,7 +78,7 @@ impl ProfileSource for BlockReader {
 
 /// Converts a partition number to the 16 bits that blocks use (docs/formats/block.md). The engine uses 32 bits, because the data in an
 /// ingester's memory can have more partitions.
-fn block_part(part: u32) -> Result<u16, ProfileSourceError> {
+pub(crate) fn block_part(part: u32) -> Result<u16, ProfileSourceError> {
     u16::try_from(part)
         .map_err(|_| StatusError::internal(format!("internal error: a query requested partition {part} of a block, but blocks have only 16-bit partition numbers; please report this")).into())
 }

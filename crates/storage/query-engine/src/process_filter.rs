@@ -25,7 +25,7 @@ pub(crate) struct ProcessFilteredSource<'a> {
 type Reads = BTreeMap<(TimestampNs, TimestampNs), Vec<u32>>;
 
 impl ProcessFilteredSource<'_> {
-    async fn plan(
+    pub(crate) async fn plan(
         &self,
         part: u32,
         series: &[u32],

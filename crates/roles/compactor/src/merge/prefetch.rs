@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use flamelake_block::reader::{BlockReader, PartitionDataToRead, PrefetchedBuffers, SampleGranularity};
+use flamelake_model::TimestampNs;
 use flamelake_model::rows::OptionalSampleColumns;
 use flamelake_symbols::SymbolDetailLevel;
 use futures::future::try_join_all;
@@ -18,6 +19,7 @@ const NEEDS: PartitionDataToRead = PartitionDataToRead {
     symbols: Some(SymbolDetailLevel::Locations),
     functions: false,
     samples: Some(SampleGranularity::Each(OptionalSampleColumns { spans: false, traces: false })),
+    range_of_whole_services: Some((TimestampNs(i64::MIN), TimestampNs(i64::MAX))),
 };
 
 /// Consecutive services that are prefetched together, with their partitions in the source blocks.

@@ -3,6 +3,8 @@
 //! Every request has the same latency, and the paused clock advances only when all tasks are waiting. The elapsed time divided by the
 //! latency is therefore the number of rounds, on any machine.
 
+mod selected_bytes;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -319,8 +321,8 @@ async fn a_range_that_ends_after_the_last_profile_is_answered_from_memory() {
         let selection = some(0, last_ms);
         let query = Query::new(selection, kind::Pprof::default());
         let (answer, cost) = world.run_query(&world.gateway(StoreGatewayConfig::default()), &query).await;
-        let PartialResult::Pprof(bytes) = answer.result else { panic!("{:?}", answer.result) };
-        (bytes, cost)
+        let PartialResult::Pprof(profile) = answer.result else { panic!("{:?}", answer.result) };
+        (profile.encode(), cost)
     };
     let (all, of_all) = export(HOURS * HOUR_MS).await;
     let (cut, of_cut) = export(HOURS * HOUR_MS - 5_000).await;
@@ -363,7 +365,8 @@ async fn queries_without_samples_are_divided_by_profiles_and_add_up() {
         assert!(plan.estimate_partition_cost(&reader, 0) > (LARGE.profiles * LARGE.samples) as u64, "{query:?}");
         let (divided, _) = world.run_query(&world.gateway(StoreGatewayConfig::default()), &query).await;
         let whole = execute_query(&reader, &query).await.unwrap();
-        assert!(format!("{divided:?}") == format!("{whole:?}"), "{query:?}");
+        assert!(format!("{:?}", divided.result) == format!("{:?}", whole.result), "{query:?}");
+        assert_eq!((divided.stats.profiles, divided.stats.samples), (whole.stats.profiles, whole.stats.samples));
         let sum: i64 = match divided.result {
             PartialResult::TimeSeries(series) => series.iter().flat_map(|one| &one.points).map(|point| point.sum).sum(),
             PartialResult::Heatmap(groups) => groups.iter().flat_map(|group| &group.dots).map(|dot| dot.value).sum(),
@@ -384,10 +387,10 @@ async fn profiles_that_no_rollup_covers_are_read_once() {
     }
 }
 
-/// The first range fills the part of the cache that holds complete profile types. The other ranges do not all fit into the remaining space.
+/// The cache has room for the samples of one range, but not of two.
 #[tokio::test(start_paused = true)]
 async fn a_full_cache_makes_room_for_the_latest_range() {
-    let world = World::new(&[block(1, LARGE, true)]).await;
+    let world = World::new(&[block(1, LARGE, false)]).await;
     // An eighth of the cache is for background queries.
     let cache_bytes_max = ByteSize(12_000_000 / 7 * 8);
     let gateway = world.gateway(StoreGatewayConfig { cache_bytes_max, ..Default::default() });
@@ -400,7 +403,7 @@ async fn a_full_cache_makes_room_for_the_latest_range() {
         let filter = SampleFilter { leaf_skips, ..SampleFilter::default() };
         Query::new(selection("{}", minutes), kind::CallTree::default()).with_filter(filter)
     };
-    for minutes in [(10, 20), (20, 360), (80, 360), (140, 360), (200, 360), (20, 360)] {
+    for minutes in [(10, 100), (200, 290), (10, 100)] {
         let (_, first) = world.run_query(&gateway, &new_query(minutes)).await;
         let (answer, again) = world.run_query(&gateway, &new_query(minutes)).await;
         assert!((1..=ROUNDS_MAX).contains(&first.rounds), "{minutes:?}: {first:?}");

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arrow_array::types::{Int64Type, UInt32Type, UInt64Type};
 use arrow_array::{Array, FixedSizeBinaryArray, MapArray, StringArray};
 use flamelake_model::rows::{ProfileRow, SeriesLabelsAndTimeRange};
-use flamelake_model::{LabelInterner, Labels, ProfileId, TimestampNs, label_name};
+use flamelake_model::{LabelInterner, Labels, ProfileId, TimestampNs};
 
 use super::ReadError;
 use super::table_reader::Columns;
@@ -24,10 +24,6 @@ pub(super) fn profile_columns(block: &BlockMeta) -> &'static [&'static str] {
     if block.has_sizes() { ALL } else { &ALL[..ALL.len() - 1] }
 }
 
-/// Maximum number of runs in a partition. A run is a sequence of series with the same profile type, and is cached as a unit. With more
-/// runs, all series of the partition are treated as one run.
-const RUNS_MAX: usize = 64;
-
 /// The decoded list of a partition's series. It is enough to answer queries for label names and values.
 #[derive(Debug)]
 pub(super) struct SeriesIndex {
@@ -36,9 +32,6 @@ pub(super) struct SeriesIndex {
     scales: Vec<i64>,
     /// For each series, the range of its rows in the partition's list of profiles. The ranges are in order and cover the whole partition.
     ranges: Vec<Range<u32>>,
-    /// The index of the first series of each run, in order. A run is a group of consecutive series with the same profile type. The runs
-    /// cover the whole partition.
-    runs: Vec<u32>,
     label_bytes: usize,
 }
 
@@ -50,14 +43,12 @@ impl SeriesIndex {
         let label_bytes = texts.memory_bytes() + labels.iter().map(Labels::memory_bytes_without_texts).sum::<usize>();
         let min_times = series.numbers::<Int64Type>("min_time_ns")?;
         let max_times = series.numbers::<Int64Type>("max_time_ns")?;
-        let runs = runs_of_types(&labels);
         let times = min_times.into_iter().zip(max_times);
         let entry = |(labels, (min, max))| SeriesLabelsAndTimeRange::new(labels, TimestampNs(min), TimestampNs(max));
         Ok(Self {
             entries: labels.into_iter().zip(times).map(entry).collect(),
             scales: series.numbers::<Int64Type>("scale")?,
             ranges: profile_ranges(series, profiles)?,
-            runs,
             label_bytes,
         })
     }
@@ -106,31 +97,6 @@ impl<'a> PartitionIndex<'a> {
         rows.get(start..end).unwrap_or_default()
     }
 
-    /// Returns the number of runs, which are groups of consecutive series with the same profile type.
-    pub(super) fn runs(self) -> usize {
-        self.series.runs.len()
-    }
-
-    /// Returns the index of the run (a group of consecutive series with the same profile type) that contains a series.
-    pub(super) fn run_of(self, series: u32) -> usize {
-        self.series.runs.partition_point(|start| *start <= series).saturating_sub(1)
-    }
-
-    /// Returns the indexes of the series in a run, a group of consecutive series with the same profile type.
-    pub(super) fn series_of(self, run: usize) -> Range<u32> {
-        let end = self.series.ranges.len() as u32;
-        let at = |run: usize| self.series.runs.get(run).copied().unwrap_or(end);
-        at(run)..at(run + 1)
-    }
-
-    /// Returns the sample rows of consecutive series, relative to the partition's first sample.
-    pub(super) fn samples_of(self, series: Range<u32>) -> Range<u64> {
-        let mut rows = series.map(|series| self.all_profiles(series as usize)).filter(|rows| !rows.is_empty());
-        let Some(first) = rows.next() else { return 0..0 };
-        let last = rows.next_back().unwrap_or(first);
-        u64::from(first[0].samples_start)..last.last().map_or(0, |row| u64::from(row.samples_end))
-    }
-
     /// Returns the factor by which the stored values of a series are multiplied.
     pub(super) fn scale(self, series: u32) -> i64 {
         self.series.scales.get(series as usize).copied().unwrap_or(1)
@@ -140,24 +106,6 @@ impl<'a> PartitionIndex<'a> {
         let range = self.series.ranges.get(series).cloned().unwrap_or_default();
         self.profiles.0.get(range.start as usize..range.end as usize).unwrap_or_default()
     }
-}
-
-/// Returns the first series of each run, a group of consecutive series with the same profile type.
-///
-/// Series are sorted by their labels, and `__profile_type__` sorts before lower-case label names. So series of one type are usually
-/// adjacent. A label name such as `Zone` sorts earlier, and can break them up into many short runs. If there are more than `RUNS_MAX` runs,
-/// all series are treated as one run.
-fn runs_of_types(labels: &[Labels]) -> Vec<u32> {
-    let mut starts = Vec::new();
-    let mut last = None;
-    for (at, labels) in (0_u32..).zip(labels) {
-        let found = Some(labels.value_or_empty(label_name::PROFILE_TYPE));
-        if found != last {
-            starts.push(at);
-            last = found;
-        }
-    }
-    if starts.len() > RUNS_MAX { vec![0] } else { starts }
 }
 
 fn decode_profiles(columns: &Columns<'_>, samples: Range<u64>) -> Result<Vec<ProfileRow>, ReadError> {

@@ -6,6 +6,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use flamelake_model::TimestampNs;
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow};
 use flamelake_runtime::{boxed, yield_to_other_tasks};
 use flamelake_symbols::SymbolDetailLevel;
@@ -14,7 +15,6 @@ use futures::future::try_join_all;
 use super::file::Prefetch;
 use super::index::{SERIES_COLUMNS, profile_columns};
 use super::rollups::ROLLUP_COLUMNS;
-use super::samples::sample_bytes;
 use super::windows::Windows;
 use super::{BlockReader, FRAME_COLUMNS, ReadError};
 use crate::meta::{BlockMeta, PartitionMeta};
@@ -32,6 +32,8 @@ pub struct PartitionDataToRead {
     pub functions: bool,
     /// How the query reads samples, if it does.
     pub samples: Option<SampleGranularity>,
+    /// The query's time range, if it selects the samples of whole services, and not those of some series or ids.
+    pub range_of_whole_services: Option<(TimestampNs, TimestampNs)>,
     /// The precomputed sums that the query can read instead of profiles and samples, in partitions that have them.
     pub sums: Option<PrecomputedSumsKind>,
 }
@@ -48,6 +50,11 @@ pub enum SampleGranularity {
 /// Maximum number of bytes of one block that are prefetched at once. Small files, which are fetched whole, do not count. The limit on
 /// concurrent block reads assumes that each block uses this amount of memory.
 pub const READ_AHEAD_BYTES_MAX: u64 = 32 * 1024 * 1024;
+
+/// Maximum number of a partition's samples that are fetched before the query knows which of them it selects.
+const UNLOCATED_SAMPLES_MAX: u64 = 4 * 1024 * 1024;
+/// The same for the samples of rollups, of which a query selects only those of one length.
+const UNLOCATED_ROLLUP_SAMPLES_MAX: u64 = 256 * 1024;
 
 /// Approximate memory of a series with a dozen labels.
 const SERIES_BYTES: usize = 1024;
@@ -72,11 +79,6 @@ pub(super) struct TableRows {
 }
 
 impl PartitionDataToRead {
-    /// Whether the query reads span or trace ids, which are never cached.
-    fn has_ids(&self) -> bool {
-        matches!(self.samples, Some(SampleGranularity::Each(columns)) if columns != OptionalSampleColumns::default())
-    }
-
     /// Returns the columns of `table` that the query reads. The list is empty if it does not read the table.
     fn columns(&self, block: &BlockMeta, table: Table) -> Vec<&'static str> {
         let has_symbols = self.symbols.is_some();
@@ -140,9 +142,8 @@ impl BlockReader {
     ) -> Result<u64, ReadError> {
         let mut bytes = 0_u64;
         for (table, file, _) in self.tables.iter().filter(|(_, file, _)| !file.is_small()) {
-            let has_sums = *table == Table::Samples && data_to_read.samples == Some(SampleGranularity::Summed);
             if data_to_read.columns(&self.meta, *table).is_empty()
-                || (has_sums && self.has_rollups(partition_number)?)
+                || !self.reads_all_rows(partition_number, *table, data_to_read)?
                 || self.is_cached(partition_number, *table, data_to_read)?
             {
                 continue;
@@ -158,7 +159,7 @@ impl BlockReader {
     /// Prefetches the rows that a query needs of these partitions, from all tables at once. `partition_numbers` must be ascending.
     ///
     /// It fetches only rows whose position is known from `block.json`. The samples of a time range can be located only after the list of
-    /// profiles has been read: see [`plan_sample_fetch`](Self::plan_sample_fetch).
+    /// profiles has been read: see [`SampleFetchPlanner`](super::SampleFetchPlanner).
     #[boxed]
     pub async fn read_ahead(
         &self,
@@ -171,7 +172,7 @@ impl BlockReader {
     /// Whether the lists of series, profiles and precomputed sums of these partitions are cached. These lists form the index that locates
     /// samples by series and time.
     ///
-    /// If they are cached, [`read_ahead`](Self::read_ahead) fetches no samples. [`plan_sample_fetch`](Self::plan_sample_fetch) then selects
+    /// If they are cached, [`read_ahead`](Self::read_ahead) fetches no samples. A [plan](super::SampleFetchPlan) then selects
     /// exactly the samples that are needed.
     pub fn is_index_cached(&self, partition_numbers: &[u16]) -> bool {
         let has = |part: &u16| {
@@ -186,12 +187,11 @@ impl BlockReader {
 
     /// Returns the rows that [`read_ahead`](Self::read_ahead) fetches.
     fn table_rows(&self, parts: &[u16], needs: PartitionDataToRead) -> Result<Vec<TableRows>, ReadError> {
-        let mut room = self.sample_room();
         let mut wanted = Vec::new();
         let has_index = self.is_index_cached(parts);
         for table in TABLES.into_iter().chain(OPTIONAL_TABLES) {
             let columns = needs.columns(&self.meta, table);
-            // If the lists of series and profiles are cached, fetch no samples here. `plan_sample_fetch` can then select exactly the rows
+            // If the lists of series and profiles are cached, fetch no samples here. A `SampleFetchPlan` can then select exactly the rows
             // that are missing.
             let is_by_series = matches!(table, Table::Samples | Table::RollupSamples);
             if columns.is_empty() || !self.has_table(table) || (is_by_series && has_index) {
@@ -209,7 +209,7 @@ impl BlockReader {
                     for range in self.missing_pushes(part, needs)? {
                         push(&mut rows, range);
                     }
-                } else if self.reads_all_rows(part, table, needs, &mut room)? {
+                } else if self.reads_all_rows(part, table, needs)? {
                     push(&mut rows, range);
                 }
             }
@@ -325,8 +325,8 @@ impl BlockReader {
             Table::Stacks | Table::FunctionStacks => has_symbols || kept.trees.initialized(),
             Table::Frames => has_symbols,
             Table::Rollups => kept.rollups.get().is_some(),
-            Table::RollupSamples => kept.sums.is_complete(),
-            Table::Samples => kept.samples.is_complete() && !needs.has_ids(),
+            // Only a `SampleFetchPlan` can tell which samples are cached.
+            Table::Samples | Table::RollupSamples => false,
         })
     }
 
@@ -342,35 +342,21 @@ impl BlockReader {
         Ok(missing)
     }
 
-    /// Whether a query will read all of a partition's rows in `table`, even if it selects only some series or a short time range.
+    /// Whether all of a partition's rows in `table` are fetched before its series and profiles are known.
     ///
-    /// A table of samples is read completely only to fill the sample cache, so the rows must fit into `room`, the free bytes of that cache.
-    /// If they do, their size is subtracted from `room`.
-    fn reads_all_rows(
-        &self,
-        part: u16,
-        table: Table,
-        needs: PartitionDataToRead,
-        room: &mut usize,
-    ) -> Result<bool, ReadError> {
-        let by_time = match table {
-            Table::Samples => {
-                needs.has_ids() || (needs.samples == Some(SampleGranularity::Summed) && self.has_rollups(part)?)
-            }
-            Table::RollupSamples => !Self::may_cache_sums(&self.rows(part, table)?),
-            Table::ServiceSamples => true,
+    /// For samples, that saves a round trip. It is done only if the query selects whole services for at least half of the partition's time.
+    fn reads_all_rows(&self, part: u16, table: Table, needs: PartitionDataToRead) -> Result<bool, ReadError> {
+        let rows_max = match table {
+            Table::Samples if needs.samples == Some(SampleGranularity::Summed) && self.has_rollups(part)? => 0,
+            Table::Samples => UNLOCATED_SAMPLES_MAX,
+            Table::RollupSamples => UNLOCATED_ROLLUP_SAMPLES_MAX,
+            Table::ServiceSamples => 0,
             _ => return Ok(true),
         };
-        Ok(!by_time && try_reserve(room, &self.rows(part, table)?))
+        let Some((from, to)) = needs.range_of_whole_services else { return Ok(false) };
+        let rows = self.rows(part, table)?;
+        Ok(rows.end - rows.start <= rows_max && self.share_of_time(part, from, to)? >= 0.5)
     }
-}
-
-/// Subtracts the memory of these sample rows from `room`, the free bytes of the cache. Returns false, and leaves `room` unchanged, if they
-/// do not fit.
-pub(super) fn try_reserve(room: &mut usize, rows: &Range<u64>) -> bool {
-    let rest = room.checked_sub(sample_bytes(rows));
-    *room = rest.unwrap_or(*room);
-    rest.is_some()
 }
 
 /// Appends a range that starts after all others, and merges it with the last one if they touch.

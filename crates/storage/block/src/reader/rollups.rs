@@ -101,27 +101,6 @@ impl Rollups {
         std::iter::successors(self.rows.first(), next).map(|row| row.series)
     }
 
-    /// Returns the rollups of consecutive series, in row order.
-    pub(super) fn of_series(&self, series: &Range<u32>) -> impl Iterator<Item = (u32, &Rollup)> {
-        self.rows_of(series).iter().map(|rollup| (rollup.series, rollup))
-    }
-
-    /// Returns the rows that hold the precomputed sums of a range of series. Row 0 is the partition's first row in the table of summed
-    /// samples.
-    pub(super) fn samples_of(&self, series: &Range<u32>) -> Range<u64> {
-        match self.rows_of(series) {
-            [] => 0..0,
-            [one] => one.samples(),
-            [first, .., last] => first.samples().start..last.samples().end,
-        }
-    }
-
-    fn rows_of(&self, series: &Range<u32>) -> &[Rollup] {
-        let start = self.rows.partition_point(|row| row.series < series.start);
-        let end = self.rows.partition_point(|row| row.series < series.end);
-        &self.rows[start..end]
-    }
-
     fn of(&self, series: u32, step_s: u32) -> &[Rollup] {
         let key = (series, std::cmp::Reverse(step_s));
         let start = self.rows.partition_point(|row| (row.series, std::cmp::Reverse(row.step_s)) < key);

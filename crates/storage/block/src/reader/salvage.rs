@@ -10,10 +10,11 @@ use flamelake_model::rows::{OptionalSampleColumns, SampleBatch};
 use flamelake_runtime::boxed;
 use flamelake_symbols::{SymbolDetailLevel, SymbolSource, SymbolTable};
 
-use super::samples::{Piece, batches, column_names};
+use super::piece_cache::PieceOrigin;
+use super::samples::{Piece, column_names};
 use super::symbols::{BlockSymbols, FunctionTree};
 use super::table_reader::TableReader;
-use super::{BATCH_SAMPLES_MAX, BlockReader, ReadError};
+use super::{BlockReader, ReadError};
 use crate::table::Table;
 
 /// How much of a profile must be intact for a salvage to keep it.
@@ -206,9 +207,8 @@ impl BlockReader {
         };
         let index = self.index(part).await?;
         for (pieces, columns) in [(complete, with_ids), (partial, without_ids)] {
-            for batch in batches(&pieces, BATCH_SAMPLES_MAX) {
-                self.read_batch(part, Table::Samples, Some(index), &batch, columns, &mut renumber).await?;
-            }
+            let origin = PieceOrigin::new(Table::Samples, part).with_columns(columns);
+            self.emit_pieces(origin, Some(index), &pieces, &mut renumber).await?;
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! The sample columns of a partition. Small ones are cached in decoded form; large ones are read by row range, in batches of limited size.
+//! The decoded columns of samples, and the *pieces* in which they are read: consecutive profiles of one series.
 
 use std::ops::Range;
 
@@ -6,7 +6,6 @@ use arrow_array::types::{Int64Type, UInt32Type, UInt64Type};
 use arrow_array::{Array, FixedSizeBinaryArray};
 use flamelake_model::TimestampNs;
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch};
-use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
 
 use super::ReadError;
 use super::index::PartitionIndex;
@@ -33,24 +32,23 @@ pub(super) fn column_names(columns: OptionalSampleColumns) -> Vec<&'static str> 
 }
 
 impl Samples {
-    /// Decodes samples, and checks that every stack id is below `stack_count`. The caller must still multiply the values by the scale
-    /// factor of their series.
-    pub(super) fn decode(
-        columns: &mut Columns<'_>,
-        wanted: OptionalSampleColumns,
-        stack_count: u32,
-    ) -> Result<Self, ReadError> {
-        let stacks = columns.take_numbers::<UInt32Type>("stack")?;
-        // Taking the maximum is one pass without branches, which is faster than a scan that stops early.
-        if stacks.iter().copied().max().is_some_and(|stack| stack >= stack_count) {
-            return Err(columns.damaged("a sample refers to a stack that does not exist"));
-        }
+    /// Decodes samples. The caller must still check the stack ids, and multiply the values by the scale factor of their series.
+    pub(super) fn decode(columns: &mut Columns<'_>, wanted: OptionalSampleColumns) -> Result<Self, ReadError> {
         Ok(Self {
-            stacks,
+            stacks: columns.take_numbers::<UInt32Type>("stack")?,
             values: columns.take_numbers::<Int64Type>("value")?,
             spans: if wanted.spans { columns.numbers_or::<UInt64Type>("span_id", 0)? } else { Vec::new() },
             traces: if wanted.traces { traces(columns)? } else { Vec::new() },
         })
+    }
+
+    pub(super) fn copy_rows(&self, rows: Range<usize>) -> Self {
+        Self {
+            stacks: self.stacks[rows.clone()].to_vec(),
+            values: self.values[rows.clone()].to_vec(),
+            spans: self.spans.get(rows.clone()).unwrap_or_default().to_vec(),
+            traces: self.traces.get(rows).unwrap_or_default().to_vec(),
+        }
     }
 
     pub(super) fn multiply(&mut self, rows: Range<usize>, scale: i64) {
@@ -87,19 +85,6 @@ impl Samples {
             spans: self.spans.get(rows.clone()).unwrap_or_default(),
             traces: self.traces.get(rows).unwrap_or_default(),
         });
-    }
-
-    /// Passes consecutive profiles of one series to `sink`, and returns the number of their samples. `first` is the partition's row number
-    /// of the first sample in `self`.
-    pub(super) fn emit_piece(
-        &self,
-        first: u64,
-        piece: &Piece<'_>,
-        sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
-    ) -> usize {
-        let rows = in_memory(&(piece.rows().start - first..piece.rows().end - first));
-        self.emit(piece.series, piece.profiles, rows.clone(), sink);
-        rows.len()
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
@@ -166,14 +151,20 @@ pub(super) fn batches<'a>(wanted: &[Piece<'a>], rows_max: u64) -> Vec<Vec<Piece<
     out
 }
 
-/// Pairs each piece (consecutive profiles of one series) with the index range of its samples in the decoded batch.
-pub(super) fn piece_positions<'a>(batch: &[Piece<'a>]) -> impl Iterator<Item = (Piece<'a>, Range<usize>)> + Send {
-    let mut end = 0;
-    batch.iter().map(move |piece| {
-        let start = end;
-        end += in_memory(&piece.rows()).len();
-        (*piece, start..end)
-    })
+/// Divides pieces into the profiles that have samples in `rows`, which are marked with `true`, and the others. `rows` must be ascending.
+pub(super) fn divide_by_rows<'a>(pieces: &[Piece<'a>], rows: &[Range<u64>]) -> Vec<(Piece<'a>, bool)> {
+    let is_inside = |profile: &ProfileRow| {
+        let start = u64::from(profile.samples_start);
+        // A profile without samples goes with its neighbours.
+        let end = u64::from(profile.samples_end).max(start + 1);
+        rows.get(rows.partition_point(|range| range.end <= start)).is_some_and(|range| range.start < end)
+    };
+    let mut divided = Vec::new();
+    for &Piece { series, profiles } in pieces {
+        let runs = profiles.chunk_by(|one, next| is_inside(one) == is_inside(next));
+        divided.extend(runs.map(|profiles| (Piece { series, profiles }, is_inside(&profiles[0]))));
+    }
+    divided
 }
 
 /// Returns the profiles of the given series within `[from, to]`. The result has one entry per series that has such profiles, in the order
@@ -199,27 +190,4 @@ pub(super) fn sorted_distinct(series: &[u32]) -> Vec<u32> {
 /// Converts row numbers to indexes into decoded columns.
 pub(super) fn in_memory(rows: &Range<u64>) -> Range<usize> {
     rows.start as usize..rows.end as usize
-}
-
-/// Returns the memory that the stacks and values of these rows take.
-pub(super) fn sample_bytes(rows: &Range<u64>) -> usize {
-    let rows = usize::try_from(rows.end - rows.start).unwrap_or(usize::MAX);
-    rows.saturating_mul(size_of::<u32>() + size_of::<i64>())
-}
-
-/// Passes profiles to `sink` from cached samples, which begin at row `first` of the partition.
-pub(super) async fn emit_cached(
-    kept: &Samples,
-    first: u64,
-    wanted: &[Piece<'_>],
-    sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
-) {
-    let mut since_pause = 0;
-    for piece in wanted {
-        since_pause += kept.emit_piece(first, piece, sink);
-        if since_pause >= LOOP_ITERATIONS_BETWEEN_YIELDS {
-            yield_to_other_tasks().await;
-            since_pause = 0;
-        }
-    }
 }

@@ -75,7 +75,7 @@ impl BlockReader {
         let (rollups, gaps) = self.cover_service(partition_number, series_index, range).await?;
         let mut as_series = |batch: SampleBatch<'_>| sink(SampleBatch { series: series_index, ..batch });
         self.emit_pieces(
-            PieceOrigin::Service(partition_number),
+            PieceOrigin::new(Table::ServiceSamples, partition_number),
             None,
             &as_pieces(&as_profiles(&rollups)),
             &mut as_series,

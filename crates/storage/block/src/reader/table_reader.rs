@@ -14,14 +14,13 @@ use parquet::arrow::arrow_reader::{
     ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReaderBuilder, RowSelection, RowSelectionPolicy,
 };
 use parquet::errors::ParquetError;
-use parquet::file::metadata::{PageIndexPolicy, ParquetMetaDataReader};
+use parquet::file::metadata::{ColumnChunkMetaData, PageIndexPolicy, ParquetMetaDataReader};
 
 use super::ReadError;
 use super::file::{BlockFile, FetchedBytes, Prefetch};
 use super::windows::{Window, Windows};
+use crate::meta::WHOLE_FILE_BYTES_MAX;
 
-/// A file up to this size is read whole, once, and stays in memory.
-const KEPT_FILE_BYTES_MAX: u64 = 256 * 1024;
 /// Number of rows that the Parquet reader decodes per batch. Most reads fit in one, which [`Columns::take_numbers`] need not copy.
 const BATCH_ROWS: usize = 1024 * 1024;
 /// Maximum number of rows that are decoded on the caller's thread. Larger reads run on the blocking thread pool.
@@ -52,7 +51,7 @@ struct Plan {
 impl TableReader {
     #[boxed]
     pub(super) async fn open(file: Arc<BlockFile>) -> Result<Self, ReadError> {
-        let is_kept = file.meta.bytes <= KEPT_FILE_BYTES_MAX;
+        let is_kept = file.meta.bytes <= WHOLE_FILE_BYTES_MAX;
         let fetched = if is_kept { file.fetch([0..file.meta.bytes]).await? } else { file.footer().await? };
         let metadata = catch_panic(|| parse_footer(&fetched)).map_err(|reason| file.damaged(reason))?;
         let mut group_starts = vec![0_u64];
@@ -189,16 +188,31 @@ impl TableReader {
 
     /// Whether the column may have a non-null value in these rows, according to the statistics in the footer.
     pub(super) fn has_values(&self, column: &str, rows: &[Range<u64>]) -> bool {
-        let metadata = self.metadata.metadata();
-        let touched = |group: &usize| {
-            rows.iter().any(|range| range.start < self.group_starts[group + 1] && self.group_starts[*group] < range.end)
-        };
-        (0..metadata.num_row_groups()).filter(touched).any(|group| {
-            let mut chunks = metadata.row_group(group).columns().iter();
-            let chunk = chunks.find(|chunk| chunk.column_path().parts().first().is_some_and(|name| name == column));
-            let nulls = chunk.and_then(|chunk| Some((chunk.statistics()?.null_count_opt()?, chunk.num_values())));
-            nulls.is_none_or(|(nulls, values)| i64::try_from(nulls) != Ok(values))
-        })
+        rows.iter().flat_map(|range| self.groups_with(range)).any(|group| self.group_has_values(group, column))
+    }
+
+    /// Like [`has_values`](Self::has_values), for one row group.
+    pub(super) fn group_has_values(&self, group: usize, column: &str) -> bool {
+        let chunk = self.column_chunk(group, column);
+        let nulls = chunk.and_then(|chunk| Some((chunk.statistics()?.null_count_opt()?, chunk.num_values())));
+        nulls.is_none_or(|(nulls, values)| i64::try_from(nulls) != Ok(values))
+    }
+
+    /// Returns the numbers of the row groups that hold some of these rows.
+    pub(super) fn groups_with(&self, rows: &Range<u64>) -> Range<usize> {
+        let first = self.group_starts[1..].partition_point(|end| *end <= rows.start);
+        let end = self.group_starts[..self.group_starts.len() - 1].partition_point(|start| *start < rows.end);
+        if rows.is_empty() { 0..0 } else { first..end }
+    }
+
+    pub(super) fn group_rows(&self, group: usize) -> Range<u64> {
+        self.group_starts[group]..self.group_starts[group + 1]
+    }
+
+    /// Returns what the footer says about one column of a row group.
+    pub(super) fn column_chunk(&self, group: usize, column: &str) -> Option<&ColumnChunkMetaData> {
+        let mut chunks = self.metadata.metadata().row_group(group).columns().iter();
+        chunks.find(|chunk| chunk.column_path().parts().first().is_some_and(|name| name == column))
     }
 
     /// Determines the row groups, rows and byte ranges that a read of these columns and rows needs.

@@ -4,6 +4,8 @@
 use std::fs;
 
 use bytes::Bytes;
+use flamelake_block::reader::RequiredId;
+use flamelake_model::TimestampNs;
 use flamelake_testkit::cargo_package_dir;
 
 use crate::support::{open, rows_read, store};
@@ -27,4 +29,17 @@ async fn version_1_is_read() {
         }
     }
     assert_eq!(text, fs::read_to_string(cargo_package_dir().join("testdata/blocks/v1/rows.txt")).unwrap());
+}
+
+#[tokio::test]
+async fn without_bloom_filters_all_rows_with_ids_are_searched() {
+    let reader = open(&store(&files()).await).await.unwrap();
+    let parts: Vec<_> = reader.meta().partitions.iter().map(|partition| partition.part).collect();
+    let find = async |ids| {
+        let required = [RequiredId::Span(ids)];
+        reader.find_rows_with_ids(&parts, &required, TimestampNs(0), TimestampNs(i64::MAX)).await.unwrap().by_partition
+    };
+    let with_any_id = find(Vec::new()).await;
+    assert!(with_any_id.values().any(|rows| !rows.is_empty()));
+    assert_eq!(find(vec![u64::MAX]).await, with_any_id);
 }

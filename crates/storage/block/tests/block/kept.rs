@@ -1,4 +1,4 @@
-//! The cache of decoded samples works per profile type, respects its limit, and does not change results.
+//! The cache of decoded samples holds only what was read, respects its limit, and does not change results.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +38,7 @@ async fn a_type_is_kept_without_the_others() {
         [(false, write(vec![partition("a", 3, SHAPE)])), (true, with_rollups(vec![partition("a", 3, SHAPE)]))]
     {
         let bucket = store(&block.files).await;
-        let reader = open(&bucket).await.unwrap();
+        let reader = open(&bucket).await.unwrap().with_sample_cache(64 << 20);
         let all = reader.read_partition_series(0).await.unwrap();
         let of_type = |wanted: &str| -> Vec<u32> {
             let is_wanted = |at: &u32| all[*at as usize].labels.value_or_empty("__profile_type__").starts_with(wanted);
@@ -49,7 +49,7 @@ async fn a_type_is_kept_without_the_others() {
         assert!(!cpu.is_empty() && !memory.is_empty());
         let mut found = sums(&reader, &cpu, rolled).await;
         let with_cpu = reader.memory_bytes();
-        // Reading one series caches its whole profile type, so the other series need no more memory.
+        // A part of what was read needs no more memory.
         assert_eq!(
             sums(&reader, &cpu[1..2], rolled).await,
             found.clone().into_iter().filter(|((series, _), _)| *series == cpu[1]).collect()

@@ -3,6 +3,7 @@
 mod support;
 mod rollups;
 mod kept;
+mod ids;
 mod columns;
 mod round_trip;
 mod damage;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flamelake_block::partition::InMemoryPartition;
-use flamelake_block::reader::{BlockReader, SampleGranularity, SelectedSeriesInPartition};
+use flamelake_block::reader::{BlockReader, SampleFetchPlanner, SampleGranularity, SampleSelection};
 use flamelake_block::writer::{BlockProvenance, BlockWriter, FinishedBlock};
 use flamelake_model::TimestampNs;
 use flamelake_model::rows::{OptionalSampleColumns, SampleBatch};
@@ -120,8 +120,19 @@ proptest! {
                 let to = (from + length) * MINUTE;
         let from = from * MINUTE;
                 // Entries are evicted only during planning.
-                let selected = [SelectedSeriesInPartition { partition_number: 0, series_indexes: &[0, 1, 2] }];
-                cached.plan_sample_fetch(&selected, TimestampNs(from), TimestampNs(to), SampleGranularity::Summed).await.unwrap();
+                let selection = SampleSelection {
+                    partition_number: 0,
+                    series_indexes: &[0, 1, 2],
+                    from: TimestampNs(from),
+                    to: TimestampNs(to),
+                    rows_with_ids: None,
+                };
+                let mut planner = SampleFetchPlanner::new(&cached, SampleGranularity::Summed);
+                planner.add_samples(selection).await.unwrap();
+                let plan = planner.finish();
+                if length % 2 == 0 {
+                    plan.decode_into_cache(&cached, &[0]).await.unwrap();
+                }
                 assert_eq!(sums(&cached, from, to, true).await.0, sums(&single, from, to, false).await.0);
             }
         });

@@ -93,7 +93,7 @@ fn one_series_is_read_without_the_others() {
     let block = write(vec![partition("a", 3, shape)]);
     runtime().block_on(async {
         let bucket = store(&block.files).await;
-        let whole = open(&bucket).await.unwrap();
+        let whole = open(&bucket).await.unwrap().with_sample_cache(1 << 24);
         let part = open(&bucket).await.unwrap();
         let all: Vec<u32> = (0..8).collect();
         let times = (TimestampNs(0), TimestampNs(i64::MAX));
