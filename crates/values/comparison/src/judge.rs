@@ -37,3 +37,4 @@ pub mod explanation;
 pub(crate) mod cause;
 pub(crate) mod lead;
 pub mod contrast;
+pub mod shares;

@@ -22,8 +22,8 @@ pub use flamelake_comparison::judge::growth::{AverageProcessUsage, CostGrowth, N
 pub use flamelake_comparison::judge::subject::{MeasuredResource, RateWithUnit};
 
 pub use self::fleet::{
-    DeployedVersion, ProcessCostInInterval, ProcessUsageHistory, ProfileSelection, ReadCallTreeFn, ServiceUsageHistory,
-    USAGE_HISTORY_STEP_MS, environment_name_from_labels,
+    DeployedVersion, ProcessCostInInterval, ProcessUsageHistory, ProfileSelection, ReadCallTreeFn, ReadTableFn,
+    ServiceUsageHistory, USAGE_HISTORY_STEP_MS, environment_name_from_labels,
 };
 pub use self::leak::{
     HeldAmountByInterval, InsufficientHistoryError, LEAK_WINDOW_MS, LeakCandidate, LeakCandidateSnapshots,

@@ -85,9 +85,9 @@ pub enum ContrastPurpose {
 
 /// The thresholds that a growth must pass to be reported.
 #[derive(Clone, Copy)]
-struct Bar {
+pub(super) struct Bar {
     /// The smallest additional cost, as a fraction of the candidate's total.
-    of_total: f64,
+    pub(super) of_total: f64,
     /// The smallest additional cost, as a fraction of the function's expected cost.
     of_function: f64,
     /// The smallest additional cost, in standard errors.
@@ -95,6 +95,7 @@ struct Bar {
 }
 
 const EARLY: Bar = Bar { of_total: 0.06, of_function: 0.5, errors: STANDARD_ERRORS_MIN };
+pub(super) const OUTLIER: Bar = Bar { of_total: 0.1, of_function: 1.5, errors: STANDARD_ERRORS_MIN };
 const RELEASE: Bar = Bar { of_total: 0.0, of_function: 0.15, errors: STANDARD_ERRORS_MIN };
 /// The lowest thresholds that the server's background check for regressions uses. They also apply to comparisons that users request: a
 /// growth that passes them can be mentioned there as a suspected regression.
@@ -109,7 +110,7 @@ impl ContrastPurpose {
             Self::Release { .. } => RELEASE,
             Self::Step => Bar { of_total: 0.015, of_function: 0.5, errors: 6.0 },
             Self::Drift => Bar { of_total: 0.015, of_function: 0.4, errors: STANDARD_ERRORS_MIN },
-            Self::Outlier => Bar { of_total: 0.1, of_function: 1.5, errors: STANDARD_ERRORS_MIN },
+            Self::Outlier => OUTLIER,
             Self::Comparison { .. } => Bar { of_total: 0.015, of_function: 0.15, errors: 0.0 },
         }
     }

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use flamelake_call_tree::table::FunctionTable;
 use flamelake_call_tree::tree::Tree;
 use flamelake_comparison::judge::call_paths::join_ranges;
 use flamelake_comparison::judge::growth::AverageProcessUsage;
@@ -49,6 +50,8 @@ impl ProfileSelection {
 
 /// A callback that returns the merged stacks of the selected profiles.
 pub type ReadCallTreeFn<'a> = &'a dyn Fn(&ProfileSelection) -> Tree;
+/// A callback that returns the table of all functions in the selected profiles.
+pub type ReadTableFn<'a> = &'a dyn Fn(&ProfileSelection) -> FunctionTable;
 
 /// The total cost of one process in one ten-minute interval ([`USAGE_HISTORY_STEP_MS`]).
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -2,6 +2,8 @@
 //! processes with the same version and environment.
 //!
 //! If a process only receives more requests, all its functions grow evenly and none stands out. Such a process is not reported.
+//!
+//! Nearly all processes are like their peers. Tables of functions show that, so call trees are read only for the others.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -11,13 +13,14 @@ use flamelake_comparison::judge::call_paths::{CallPaths, CostColumn};
 use flamelake_comparison::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, PERIOD_COUNT};
 use flamelake_comparison::judge::growth::CostGrowth;
 use flamelake_comparison::judge::kinds::CostHistory;
+use flamelake_comparison::judge::shares::FunctionTotals;
 use flamelake_comparison::judge::subject::MeasuredResource;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_model::{HOUR_MS, Labels, TimeRange};
+use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, TimeRange};
 
 use super::fleet::{
-    ProcessUsageHistory, ProfileSelection, ReadCallTreeFn, ServiceUsageHistory, USAGE_HISTORY_STEP_MS, WARM_UP_MS,
-    join_spans, name_of,
+    ProcessUsageHistory, ProfileSelection, ReadCallTreeFn, ReadTableFn, ServiceUsageHistory, USAGE_HISTORY_STEP_MS,
+    WARM_UP_MS, join_spans, name_of,
 };
 use crate::peers::{find_odd_cost, find_usual_cost};
 
@@ -26,6 +29,8 @@ const EXTRA_MIN: f64 = 0.05 * 1e9;
 /// Maximum number of processes that [`find_cpu_outlier_processes`] tests in each of its two passes. The first pass tests processes with
 /// unusually high CPU use, and the second tests any process.
 const CONTRASTS_MAX: usize = 8;
+/// The last hours of two processes count as the same hour if their ends are at most this far apart. Processes push at different moments.
+const HOUR_SHIFT_MAX_MS: i64 = MINUTE_MS;
 
 /// An episode in which one process used clearly more CPU than its peers.
 #[derive(Clone, Debug)]
@@ -61,12 +66,14 @@ pub struct CpuOutlierProcess {
 pub fn find_cpu_outlier_processes(
     processes: &ServiceUsageHistory,
     read_stacks: ReadCallTreeFn<'_>,
+    read_table: ReadTableFn<'_>,
 ) -> Vec<CpuOutlierProcess> {
     let split = |(_, own): (String, ServiceUsageHistory)| {
         own.versions().into_iter().map(move |version| own.filter_by_version(&version.name))
     };
     let groups: Vec<ServiceUsageHistory> = processes.split_by_environment().into_iter().flat_map(split).collect();
     let mut outliers: Vec<CpuOutlierProcess> = Vec::new();
+    let mut screen = Screen { read_table, reference: None };
     // The first pass tests the processes that use much more CPU than the median. The second pass has no such threshold, so it also tests
     // processes whose total CPU use looks normal.
     for must_be_odd in [true, false] {
@@ -83,15 +90,8 @@ pub fn find_cpu_outlier_processes(
             if known.is_some_and(|at| outliers[at].span.until_ms >= span.until_ms) {
                 continue;
             }
-            match (
-                known,
-                try_process(
-                    group,
-                    process,
-                    if must_be_odd { span } else { span.truncate_to_last_ms(HOUR_MS) },
-                    read_stacks,
-                ),
-            ) {
+            let span = if must_be_odd { span } else { span.truncate_to_last_ms(HOUR_MS) };
+            match (known, try_process(group, process, span, read_stacks, &mut screen)) {
                 (Some(at), Some(newer)) => {
                     outliers[at] = CpuOutlierProcess { span: outliers[at].span.join(newer.span), ..newer }
                 }
@@ -128,11 +128,35 @@ fn find_episodes(
     high.into_iter().filter_map(|(at, spans)| Some((group, &group.processes[at], newest(spans)?))).collect()
 }
 
+/// Rules out the processes whose functions have the same shares as in their peers.
+struct Screen<'a> {
+    read_table: ReadTableFn<'a>,
+    /// The profiles with which the last process was compared, and their costs. The next process of the same group can use them too.
+    reference: Option<(ProfileSelection, FunctionTotals)>,
+}
+
+impl Screen<'_> {
+    /// Whether the profiles `own` of a process need a contrast. `reference` selects its peers, and the process too if `is_included`.
+    fn may_be_outlier(&mut self, own: &ProfileSelection, reference: ProfileSelection, is_included: bool) -> bool {
+        let read = |part: &ProfileSelection| FunctionTotals::from_table(&(self.read_table)(part));
+        self.reference.take_if(|(known, _)| {
+            let shift_ms = (known.span.until_ms - reference.span.until_ms).abs();
+            known.selector != reference.selector || shift_ms > HOUR_SHIFT_MAX_MS
+        });
+        let (reference, totals) = self.reference.get_or_insert_with(|| {
+            let totals = read(&reference);
+            (reference, totals)
+        });
+        read(&ProfileSelection { span: reference.span, ..own.clone() }).may_be_outlier(totals, is_included)
+    }
+}
+
 fn try_process(
     group: &ServiceUsageHistory,
     process: &ProcessUsageHistory,
     span: TimeRange,
     stacks: ReadCallTreeFn<'_>,
+    screen: &mut Screen<'_>,
 ) -> Option<CpuOutlierProcess> {
     let labels = group.distinguishing_label_names();
     let hour = span.truncate_to_last_ms(HOUR_MS);
@@ -147,6 +171,12 @@ fn try_process(
     let peers = ServiceUsageHistory::new(selector, others(name).into_iter().cloned().collect(), &[]);
     let own = ServiceUsageHistory::new(group.select(process, &labels), vec![process.clone()], &[]);
     let sides = [peers.select_profiles_in(hour), own.select_profiles_in(hour)];
+    // The peers are usually the rest of the group. Its table is then read once for all its processes.
+    let is_rest = peers.processes.len() + 1 == group.processes.len();
+    let reference = if is_rest { group.select_profiles_in(hour) } else { sides[0].clone() };
+    if !screen.may_be_outlier(&sides[1], reference, is_rest) {
+        return None;
+    }
     let usage = [peers.average_resource_usage_in(hour), own.average_resource_usage_in(hour)];
     let trees = sides.each_ref().map(stacks);
     let anonymous = AnonymousFunctions::match_builds(&trees.each_ref().map(list_anonymous));

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
+use flamelake_call_tree::table::FunctionTable;
 use flamelake_call_tree::tree::{InputTreeNode, Tree};
 use flamelake_config::Limits;
 use flamelake_detection::watch::{
-    MeasuredResource, ProfileSelection, ReadCallTreeFn, RequestRateSeries, ServiceUsageHistory, USAGE_HISTORY_STEP_MS,
-    environment_name_from_labels,
+    MeasuredResource, ProfileSelection, ReadCallTreeFn, ReadTableFn, RequestRateSeries, ServiceUsageHistory,
+    USAGE_HISTORY_STEP_MS, environment_name_from_labels,
 };
 use flamelake_frame_names::position::SourceLineInFunction;
 use flamelake_model::function_selector::FunctionSelector;
@@ -50,6 +51,12 @@ pub(crate) struct ProfiledFleet {
     pub(crate) subject: MeasuredResource,
     pub(crate) profile_type: ProfileType,
     pub(crate) fleet: ServiceUsageHistory,
+}
+
+/// What a running rule waits for, with the channel for the answer.
+enum RuleRequest {
+    Tree(ProfileSelection, oneshot::Sender<Tree>),
+    Table(ProfileSelection, oneshot::Sender<FunctionTable>),
 }
 
 /// Reads the profiles of one tenant.
@@ -245,6 +252,21 @@ impl ProfileReader {
         })?
     }
 
+    async fn read_table(
+        &self,
+        profile_type: &ProfileType,
+        part: &ProfileSelection,
+        functions: FunctionSelector,
+        stacks: Option<StackFilter>,
+    ) -> Result<FunctionTable, StatusError> {
+        let Some(selection) = self.select(Some(profile_type), &part.selector, part.span) else {
+            return Ok(FunctionTable::default());
+        };
+        let filter = SampleFilter { stacks: stacks.map(Arc::new), ..self.count_once(profile_type, &selection).await? };
+        let query = Query::new(selection, kind::Table { functions, is_by_service: false }).with_filter(filter);
+        self.read(query).await?.try_into()
+    }
+
     /// Reads the cost of each source line of a function. `focus` is a stack filter in text form, and only stacks that match it are counted.
     pub(crate) async fn read_lines(
         &self,
@@ -253,49 +275,60 @@ impl ProfileReader {
         function: &str,
         focus: &str,
     ) -> Result<Vec<SourceLineCost>, StatusError> {
-        let Some(selection) = self.select(Some(profile_type), &part.selector, part.span) else { return Ok(Vec::new()) };
         let stacks = StackFilter { granularity: FrameGranularity::Position, ..StackFilter::parse(focus)? };
-        let filter =
-            SampleFilter { stacks: Some(Arc::new(stacks)), ..self.count_once(profile_type, &selection).await? };
         let functions = FunctionSelector::Regex(SourceLineInFunction::regex_for_lines_of_function(function)?);
-        let result = self
-            .read(Query::new(selection, kind::Table { functions, is_by_service: false }).with_filter(filter))
-            .await?;
+        let rows = self.read_table(profile_type, part, functions, Some(stacks)).await?;
         let mut table = FunctionCostTable::default();
-        table.add_function_costs(&result.try_into()?, 1.0);
+        table.add_function_costs(&rows, 1.0);
         let (lines, _) = table.list_line_costs(function, &AggregatedProfileValue::default());
         Ok(lines)
     }
 
-    /// Runs a synchronous detection rule on its own thread. Whenever the rule requests a call tree, this function runs the query for it.
+    /// Runs a synchronous detection rule on its own thread. Whenever the rule requests a call tree or a table, this function runs the query.
     ///
-    /// If a query fails or is cancelled, this function returns at once. The rule keeps running until it ends, and gets empty trees.
-    pub(crate) async fn with_stacks<T: Send + 'static>(
+    /// If a query fails or is cancelled, this function returns at once. The rule keeps running until it ends, and gets empty results.
+    pub(crate) async fn run_rule<T: Send + 'static>(
         &self,
         profile_type: &ProfileType,
-        rule: impl FnOnce(ReadCallTreeFn<'_>) -> T + Send + 'static,
+        rule: impl FnOnce(ReadCallTreeFn<'_>, ReadTableFn<'_>) -> T + Send + 'static,
     ) -> Result<T, StatusError> {
         let (ask, mut requests) = mpsc::channel(1);
         let (finish, result) = oneshot::channel();
         let factor = to_nanoseconds(profile_type);
-        let stacks = move |part: &ProfileSelection| {
-            let (reply, tree) = oneshot::channel();
-            let tree = ask.blocking_send((part.clone(), reply)).ok().and_then(|()| tree.blocking_recv().ok());
-            scale(tree.unwrap_or_else(Tree::new), factor)
+        let run = move || {
+            let stacks = |part: &ProfileSelection| {
+                scale(
+                    wait_for_answer(&ask, |reply| RuleRequest::Tree(part.clone(), reply)).unwrap_or_else(Tree::new),
+                    factor,
+                )
+            };
+            // Rules take only shares from tables, so their unit does not matter.
+            let tables = |part: &ProfileSelection| {
+                wait_for_answer(&ask, |reply| RuleRequest::Table(part.clone(), reply)).unwrap_or_default()
+            };
+            drop(finish.send(rule(&stacks, &tables)));
         };
         #[expect(
             clippy::disallowed_methods,
             reason = "the rule waits for queries, which need the blocking threads themselves"
         )]
-        let thread =
-            std::thread::Builder::new().name("findings".to_owned()).spawn(move || drop(finish.send(rule(&stacks))));
+        let thread = std::thread::Builder::new().name("findings".to_owned()).spawn(run);
         thread.map_err(|error| {
             StatusError::unavailable(format!(
                 "the server cannot start a thread to analyse profiles for problems such as regressions and leaks: {error}. Try again; if this persists, check the server's memory and thread limits"
             ))
         })?;
-        while let Some((part, reply)) = requests.recv().await {
-            drop(reply.send(Box::pin(self.read_tree(profile_type, &part)).await?));
+        while let Some(request) = requests.recv().await {
+            match request {
+                RuleRequest::Tree(part, reply) => {
+                    drop(reply.send(Box::pin(self.read_tree(profile_type, &part)).await?))
+                }
+                RuleRequest::Table(part, reply) => {
+                    drop(
+                        reply.send(Box::pin(self.read_table(profile_type, &part, FunctionSelector::All, None)).await?),
+                    );
+                }
+            }
         }
         result.await.map_err(|_| {
             StatusError::internal("internal error: the analysis of profiles for regressions and leaks ended unexpectedly; please report this")
@@ -359,6 +392,16 @@ impl ServiceInventory {
         }
         inventory
     }
+}
+
+/// Sends a request from a rule's thread, and blocks until it is answered. Returns `None` if the check has failed or was cancelled.
+fn wait_for_answer<T>(
+    ask: &mpsc::Sender<RuleRequest>,
+    to_request: impl FnOnce(oneshot::Sender<T>) -> RuleRequest,
+) -> Option<T> {
+    let (reply, answer) = oneshot::channel();
+    ask.blocking_send(to_request(reply)).ok()?;
+    answer.blocking_recv().ok()
 }
 
 /// Returns the factor that converts a type's values to nanoseconds. The rules expect nanoseconds, but some Node.js

@@ -2,7 +2,8 @@
 
 use flamelake_detection::finding::{Finding, FindingEvidence, FindingKind, keep_routing_labels};
 use flamelake_detection::watch::{
-    CpuOutlierProcess, MeasuredResource, RateWithUnit, USAGE_HISTORY_STEP_MS, find_cpu_outlier_processes,
+    CpuOutlierProcess, MeasuredResource, RateWithUnit, ReadCallTreeFn, ReadTableFn, USAGE_HISTORY_STEP_MS,
+    find_cpu_outlier_processes,
 };
 use flamelake_model::{HOUR_MS, StatusError};
 
@@ -19,10 +20,10 @@ impl Inspection<'_> {
         let Some(profiled) = self.read_subject(MeasuredResource::Cpu, LOOK_BACK_MS).await? else { return Ok(()) };
         let fleet = profiled.fleet.clone();
         let until_ms = profiled.fleet.span().map_or(self.span.until_ms, |span| span.until_ms);
-        let outliers = self
-            .reader
-            .with_stacks(&profiled.profile_type, move |stacks| find_cpu_outlier_processes(&fleet, stacks))
-            .await?;
+        let rule = move |stacks: ReadCallTreeFn<'_>, tables: ReadTableFn<'_>| {
+            find_cpu_outlier_processes(&fleet, stacks, tables)
+        };
+        let outliers = self.reader.run_rule(&profiled.profile_type, rule).await?;
         let findings =
             outliers.into_iter().map(|outlier| self.describe_outlier(&profiled, outlier, until_ms)).collect();
         self.replace(FindingKind::Outlier, findings, until_ms, verdicts);

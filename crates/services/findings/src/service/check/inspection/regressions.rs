@@ -93,7 +93,7 @@ impl Inspection<'_> {
                 rollouts: Vec::new(),
             };
             let fleet = profiled.fleet.clone();
-            let search = self.reader.with_stacks(&profiled.profile_type, move |stacks| {
+            let search = self.reader.run_rule(&profiled.profile_type, move |stacks, _| {
                 search.scan_service(&fleet, stacks);
                 search
             });
