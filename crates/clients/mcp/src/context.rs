@@ -14,7 +14,7 @@ use crate::source_locations::SourceLocations;
 /// Maximum number of functions whose source locations are fetched. This is more than any answer can list.
 const PLACES_MAX: usize = 4_096;
 /// Maximum number of reports that one tool call requests at once, so that it does not fill the tenant's queue.
-const REPORTS_AT_ONCE: usize = 4;
+const REPORTS_AT_ONCE: usize = 16;
 
 /// Settings of the MCP tools that depend on the queried server. They say how to link to its web UI, where time ranges start by default, and
 /// whether to mention gaps in the data.

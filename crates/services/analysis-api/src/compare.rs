@@ -32,7 +32,7 @@ use flamelake_rpc::large_answers::run_blocking;
 
 pub(crate) use self::kept_paths::KeptPaths;
 use self::kept_paths::Subject;
-use self::side::SideReader;
+use self::side::{SideReader, add_rows};
 use crate::AnalysisApi;
 
 /// The estimated memory, in bytes, of one row of the result, including its JSON.
@@ -119,16 +119,15 @@ impl AnalysisApi {
         let paths = self.kept_paths.take(&subject).unwrap_or_default();
         let mut table = run_blocking(move || ComparisonTable::with_paths(paths, [&old, &new], &parameters)).await?;
         let _table_memory = request.memory.reserve(table.memory_bytes()).await;
+        let mut rows = Vec::new();
         for (side, reader) in [&mut before, &mut after].into_iter().enumerate() {
-            table = reader.read_slices(table, ComparisonRowScope::Slice(side)).await?;
-            table = reader
-                .read_processes(
-                    table,
-                    ComparisonRowScope::Process(side),
-                    sides[side].choose_representative_processes(&sides[1 - side]),
-                )
-                .await?;
+            reader.release_whole().await;
+            let processes = sides[side].choose_representative_processes(&sides[1 - side]);
+            rows.extend(reader.list_slices(ComparisonRowScope::Slice(side)));
+            rows.extend(reader.list_processes(ComparisonRowScope::Process(side), processes));
         }
+        let row_bytes_max = before.whole_bytes.max(after.whole_bytes);
+        table = add_rows(request, table, &rows, row_bytes_max).await?;
         // Decide whether to read the baseline's earlier profiles too. When two versions of a service are compared, the earlier profiles
         // show how much the cost varies with load alone. They are not needed if the caller states that both versions had the same load.
         let is_release =
@@ -142,9 +141,10 @@ impl AnalysisApi {
             }];
             if (1..history[0].end).contains(&history[0].start) {
                 match Box::pin(SideReader::read_coverage(&self.frontend, request, &history, detail)).await {
-                    Ok(mut earlier) => {
+                    Ok(earlier) => {
                         setup.history_seconds = Some(earlier.reading.as_ref().map_or(0.0, |reading| reading.seconds));
-                        table = earlier.read_slices(table, ComparisonRowScope::History).await?;
+                        let slices = earlier.list_slices(ComparisonRowScope::History);
+                        table = add_rows(request, table, &slices, row_bytes_max).await?;
                     }
                     Err(error) => {
                         let text = format!("Its history could not be read, so it is not used: {}.", error.message);

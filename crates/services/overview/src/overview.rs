@@ -47,7 +47,7 @@ use flamelake_readings::report::GroupByResultRow;
 use flamelake_readings::topic::{ENDPOINT_LABELS, ProfileCategory, profile_kind_title};
 use futures::future::try_join_all;
 
-use self::detection::Evaluation;
+use self::detection::{Detection, Evaluation};
 use self::history::choose_history;
 use self::leads::write_lead;
 pub use self::records::Reading;
@@ -127,8 +127,15 @@ impl Overviews {
                 "an overview requires exactly one service: select it with service_name=\"NAME\"",
             )
         })?;
+        // Steps that do not depend on each other run together, so that they share their round trips to the bucket.
+        let history = self.select_history(request, &selection);
+        let (stored, sources, recent) = futures::join!(
+            findings.read_service(&request.tenants, &overview.service, selection.range),
+            Box::pin(self.list_overview_sources(request, &selection)),
+            Box::pin(self.list_overview_sources(request, &history)),
+        );
         let mut listening_since_ms = None;
-        match findings.read_service(&request.tenants, &overview.service, selection.range).await {
+        match stored {
             Ok(found) => {
                 overview.findings = found.findings;
                 overview.releases = found.newest_releases;
@@ -141,16 +148,17 @@ impl Overviews {
             }
         }
 
-        let sources = Box::pin(self.list_overview_sources(request, &selection)).await?;
+        let sources = sources?;
         overview.notes.extend(sources.note);
         overview.missing = sources.missing;
-        let sections = Box::pin(read_sections(&sources.kinds)).await?;
 
-        let recent = Box::pin(self.list_overview_sources(request, &self.select_history(request, &selection))).await?;
+        let recent = recent?;
         let until_ms = recent.kinds.first().map_or(end, KindProfiles::find_end_ms);
         let records = &Records::default();
         let evaluation = Evaluation { kinds: &recent.kinds, records, until_ms, lasting: RECENT, listening_since_ms };
-        let verdicts = Box::pin(add_leads(&mut overview, evaluation, &sources.kinds, &sections)).await?;
+        let (sections, found) =
+            futures::try_join!(Box::pin(read_sections(&sources.kinds)), Box::pin(evaluation.detect(&|_| true)))?;
+        let verdicts = Box::pin(add_leads(&mut overview, evaluation, found, &sources.kinds, &sections)).await?;
 
         let mut endpoints = Vec::new();
         let mut pods = Vec::new();
@@ -231,15 +239,15 @@ async fn read_sections<'a>(sources: &[KindProfiles<'a>]) -> Result<Vec<Section<'
     Ok(sections)
 }
 
-/// Adds the leads to an overview, and returns their verdicts. `evaluation` has the kinds of measurement of the last hours, and `kinds` and
-/// `sections` those of the range.
+/// Adds the leads to an overview, and returns their verdicts. `evaluation` has the kinds of measurement of the last hours, in which it has
+/// `found` the ongoing trouble. `kinds` and `sections` have those of the range.
 async fn add_leads<'a>(
     overview: &mut ServiceOverviewResponse,
     evaluation: Evaluation<'a, '_>,
+    mut found: Detection,
     kinds: &[KindProfiles<'a>],
     sections: &[Section<'a>],
 ) -> Result<Vec<Verdict>, StatusError> {
-    let mut found = Box::pin(evaluation.detect(&|_| true)).await?;
     for section in sections {
         let outcome = Box::pin(past::add_ended(section, kinds, &mut found)).await;
         found.failure = found.failure.or(outcome.err());

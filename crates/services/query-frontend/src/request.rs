@@ -49,6 +49,12 @@ pub struct KnownSenders {
 }
 
 impl Request {
+    /// Returns how many of `wanted` independent queries may run at once, so that they wait for the bucket together. A request that is short
+    /// of memory runs one at a time, and so does a detector in a batch, whose batcher expects one query.
+    pub fn limit_concurrency(&self, wanted: usize) -> usize {
+        if self.batcher.is_some() || self.memory.should_minimise_memory_use() { 1 } else { wanted }
+    }
+
     /// See [`Notices::list_excluded`].
     pub fn list_excluded(&self) -> Vec<String> {
         self.notices.list_excluded()

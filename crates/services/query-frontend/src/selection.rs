@@ -13,13 +13,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flamelake_call_tree::table::FunctionTable;
-use flamelake_call_tree::top_k::{HeaviestCallTreeNodes, SumSet, TopKDemand};
+use flamelake_call_tree::top_k::{HeaviestCallTreeNodes, SumSet};
 use flamelake_model::function_selector::{FunctionRegex, FunctionSelector};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
 use flamelake_model::selector::MatchOp;
 use flamelake_model::{StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_query_model::function_series::FunctionSeriesResult;
-use flamelake_query_model::query::{FunctionSeriesQuery, Query, SampleFilter, Selection, kind};
+use flamelake_query_model::query::{FunctionSeriesQuery, PartialResult, Query, SampleFilter, Selection, kind};
 use flamelake_query_model::stack_filter::FrameGranularity;
 use flamelake_readings::function_table::FunctionCostTable;
 use flamelake_readings::reading::{AggregationMethod, ProfileAggregator, TimeSteps};
@@ -32,6 +32,7 @@ use flamelake_readings::weighted_tree::{
 };
 use flamelake_rpc::large_answers::run_blocking;
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
+use futures::future::try_join_all;
 
 use self::goroutines::runtime_frames_to_trim;
 pub use self::types::{ANY_TYPE, StoredSelections, join_first_names, missing_data_notes, presumed_type};
@@ -39,6 +40,9 @@ use crate::QueryFrontend;
 use crate::coverage::CoverageInput;
 use crate::request::Request;
 use crate::restrict::restrict_to_services;
+
+/// The number of weight groups that are read concurrently. One profile type has no more groups than this.
+const GROUPS_AT_ONCE: usize = 8;
 
 /// How much detail a caller needs from a selection. With less detail, similar processes may be read as one *pool*, which is cheaper than
 /// reading each process.
@@ -100,6 +104,26 @@ struct WeightGroup {
     filter: SampleFilter,
     factor: f64,
     sample_labels: SampleLabelNamesByService,
+}
+
+impl WeightGroup {
+    fn to_query(&self, kind: impl Into<kind::Kind>) -> Query {
+        Query { selection: self.selection.clone(), filter: self.filter.clone(), kind: kind.into() }
+    }
+}
+
+/// The answer for one weight group.
+struct GroupResult {
+    result: PartialResult,
+    factor: f64,
+    _charge: MemoryReservation,
+}
+
+impl GroupResult {
+    /// Returns the result and its weight. The caller then accounts for its memory.
+    fn unpack<T: TryFrom<PartialResult, Error = StatusError>>(self) -> Result<(T, f64), StatusError> {
+        Ok((T::try_from(self.result)?, self.factor))
+    }
 }
 
 /// The selected profiles, divided into groups that have about the same weight in a rate or average. There are no groups if no profile has a
@@ -257,6 +281,27 @@ impl<'a> ResolvedSelection<'a> {
         own
     }
 
+    /// Divides the groups into those that are read together.
+    fn list_batches(&self) -> std::slice::Chunks<'_, WeightGroup> {
+        self.groups.chunks(self.request.limit_concurrency(GROUPS_AT_ONCE))
+    }
+
+    /// Runs one query for each of `groups` concurrently. The results are in the order of the groups, because rounding depends on it.
+    async fn read_batch(
+        &self,
+        groups: &[WeightGroup],
+        to_query: &(dyn Fn(&WeightGroup) -> Query + Sync),
+    ) -> Result<Vec<GroupResult>, StatusError> {
+        let reads: Vec<_> = groups.iter().map(|group| self.read_group(to_query(group), group.factor)).collect();
+        try_join_all(reads).await
+    }
+
+    async fn read_group(&self, query: Query, factor: f64) -> Result<GroupResult, StatusError> {
+        let result = self.api.execute_any_kind(self.request, query).await?;
+        let charge = self.memory().reserve(result.memory_bytes()).await;
+        Ok(GroupResult { result, factor, _charge: charge })
+    }
+
     /// Lists the names of the services that have selected profiles, in sorted order.
     pub async fn services(&self) -> Result<Vec<String>, StatusError> {
         let mut services = BTreeSet::new();
@@ -279,20 +324,22 @@ impl<'a> ResolvedSelection<'a> {
         add: fn(&mut T, FunctionSeriesResult, f64) -> usize,
     ) -> Result<(T, MemoryReservation), StatusError> {
         let mut charge = self.memory().reserve_nothing();
-        for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
-            let functions = functions.clone();
-            let group_by = group_by.to_vec();
+        let to_query = |group: &WeightGroup| {
             let query = FunctionSeriesQuery {
-                selection,
-                filter,
-                kind: kind::FunctionSeries { functions, group_by, step_ms: 1 },
+                selection: group.selection.clone(),
+                filter: group.filter.clone(),
+                kind: kind::FunctionSeries { functions: functions.clone(), group_by: group_by.to_vec(), step_ms: 1 },
             };
-            let query = steps.map_or_else(
+            Query::from(steps.map_or_else(
                 || query.with_one_step_covering_range(),
                 |steps| query.with_aligned_buckets(steps.step_ms()),
-            );
-            let part = self.api.execute(self.request, Query::from(query)).await?;
-            sum = add_charged(sum, &mut charge, move |sum| add(sum, part, factor)).await?;
+            ))
+        };
+        for groups in self.list_batches() {
+            for read in self.read_batch(groups, &to_query).await? {
+                let (part, factor) = read.unpack()?;
+                sum = add_charged(sum, &mut charge, move |sum| add(sum, part, factor)).await?;
+            }
         }
         Ok((sum, charge))
     }
@@ -342,15 +389,18 @@ impl<'a> ResolvedSelection<'a> {
     ) -> Result<(FunctionCostTable, MemoryReservation), StatusError> {
         let mut table = FunctionCostTable::default();
         let mut charge = self.memory().reserve_nothing();
-        for group in &self.groups {
-            let part = self.read_table(group, functions, false).await?;
-            let factor = group.factor;
-            charge.resize_to_bytes(table.memory_bytes() + part.unpacked_bytes()).await;
-            let add = move |table: &mut FunctionCostTable| {
-                table.add_function_costs(&part, factor);
-                table.memory_bytes()
-            };
-            table = add_charged(table, &mut charge, add).await?;
+        let to_query =
+            |group: &WeightGroup| group.to_query(kind::Table { functions: functions.clone(), is_by_service: false });
+        for groups in self.list_batches() {
+            for read in self.read_batch(groups, &to_query).await? {
+                let (part, factor) = read.unpack::<FunctionTable>()?;
+                charge.resize_to_bytes(table.memory_bytes() + part.unpacked_bytes()).await;
+                let add = move |table: &mut FunctionCostTable| {
+                    table.add_function_costs(&part, factor);
+                    table.memory_bytes()
+                };
+                table = add_charged(table, &mut charge, add).await?;
+            }
         }
         Ok((table, charge))
     }
@@ -362,27 +412,19 @@ impl<'a> ResolvedSelection<'a> {
     ) -> Result<(FunctionTable, MemoryReservation), StatusError> {
         let mut table = FunctionTable::default();
         let mut charge = self.memory().reserve_nothing();
-        for group in &self.groups {
-            let part = self.read_table(group, functions, true).await?;
-            let add = move |table: &mut FunctionTable| {
-                table.merge(part);
-                table.memory_bytes() + table.unpacked_bytes()
-            };
-            table = add_charged(table, &mut charge, add).await?;
+        let to_query =
+            |group: &WeightGroup| group.to_query(kind::Table { functions: functions.clone(), is_by_service: true });
+        for groups in self.list_batches() {
+            for read in self.read_batch(groups, &to_query).await? {
+                let (part, _) = read.unpack()?;
+                let add = move |table: &mut FunctionTable| {
+                    table.merge(part);
+                    table.memory_bytes() + table.unpacked_bytes()
+                };
+                table = add_charged(table, &mut charge, add).await?;
+            }
         }
         Ok((table, charge))
-    }
-
-    async fn read_table(
-        &self,
-        group: &WeightGroup,
-        functions: &FunctionSelector,
-        is_by_service: bool,
-    ) -> Result<FunctionTable, StatusError> {
-        let kind = kind::Table { functions: functions.clone(), is_by_service };
-        self.api
-            .execute(self.request, Query::new(group.selection.clone(), kind).with_filter(group.filter.clone()))
-            .await
     }
 
     /// Reads only the `max_nodes` nodes of the call tree with the largest values, which is all that a flame graph shows. `sum` is the plain
@@ -415,16 +457,18 @@ impl<'a> ResolvedSelection<'a> {
     pub async fn tree(&self) -> Result<(WeightedCallTree, MemoryReservation), StatusError> {
         let mut tree = WeightedCallTree::default();
         let mut charge = self.memory().reserve_nothing();
-        for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
-            let trees = self.api.sum_set(self.request, selection, filter, TopKDemand::default()).await?;
-            charge.resize_to_bytes(tree.memory_bytes() + trees.memory_bytes()).await;
-            let part = run_blocking(move || trees.into_merged_tree()).await?;
-            charge.resize_to_bytes(tree.memory_bytes() + 2 * part.memory_bytes()).await;
-            let add = move |tree: &mut WeightedCallTree| {
-                tree.add_tree_with_weight(part, factor);
-                tree.memory_bytes()
-            };
-            tree = add_charged(tree, &mut charge, add).await?;
+        for groups in self.list_batches() {
+            for read in self.read_batch(groups, &to_tree_query).await? {
+                let (trees, factor) = read.unpack::<Box<SumSet>>()?;
+                charge.resize_to_bytes(tree.memory_bytes() + trees.memory_bytes()).await;
+                let part = run_blocking(move || trees.into_merged_tree()).await?;
+                charge.resize_to_bytes(tree.memory_bytes() + 2 * part.memory_bytes()).await;
+                let add = move |tree: &mut WeightedCallTree| {
+                    tree.add_tree_with_weight(part, factor);
+                    tree.memory_bytes()
+                };
+                tree = add_charged(tree, &mut charge, add).await?;
+            }
         }
         Ok((tree, charge))
     }
@@ -438,12 +482,18 @@ impl<'a> ResolvedSelection<'a> {
     pub async fn sum_sets(&self) -> Result<(Vec<SumSet>, MemoryReservation), StatusError> {
         let mut parts = Vec::new();
         let mut charge = self.memory().reserve_nothing();
-        for WeightGroup { selection, filter, .. } in self.groups.clone() {
-            parts.push(self.api.sum_set(self.request, selection, filter, TopKDemand::default()).await?);
+        for groups in self.list_batches() {
+            for read in self.read_batch(groups, &to_tree_query).await? {
+                parts.push(*read.unpack::<Box<SumSet>>()?.0);
+            }
             charge.resize_to_bytes(parts.iter().map(SumSet::current_memory_bytes).sum::<usize>()).await;
         }
         Ok((parts, charge))
     }
+}
+
+fn to_tree_query(group: &WeightGroup) -> Query {
+    group.to_query(kind::CallTree::default())
 }
 
 /// Runs `add` on `sum` in a blocking thread. `add` returns the new size of `sum` in bytes, and `charge` is set to that size.

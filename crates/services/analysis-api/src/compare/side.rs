@@ -27,14 +27,26 @@ use flamelake_readings::reading::{
 };
 use flamelake_readings::report::{AggregatedProfileReport, SourceLineCost};
 use flamelake_rpc::large_answers::run_blocking;
+use flamelake_runtime::memory::memory_limit_bytes;
 use flamelake_runtime::query_memory::MemoryReservation;
 use futures::future::try_join_all;
 
 use super::slices::cut_slices;
 
-/// The number of time slices or processes that are read concurrently, so that their bucket requests overlap. A query that is short of
-/// memory reads one at a time.
-const ROWS_AT_ONCE: usize = 6;
+/// The least and the most time slices and processes that are read concurrently, so that their bucket requests overlap. The most are all
+/// rows of both sides. A query that is short of memory reads one at a time.
+const ROWS_AT_ONCE: [usize; 2] = [6, 80];
+/// Within these bounds, as many rows are read as fit into `1 / ROWS_SHARE` of `memory.limit`, if each were as large as its whole side. Most
+/// are far smaller.
+const ROWS_SHARE: u64 = 8;
+
+/// A time slice or a process, for which the table of a comparison gets a row.
+pub(super) struct RowSelection<'a> {
+    scope: ComparisonRowScope,
+    selection: ResolvedSelection<'a>,
+    /// For how many milliseconds the processes of a slice ran.
+    process_ms: i64,
+}
 
 /// Reads the profiles of the baseline or of the candidate in a comparison. It also holds the totals and notes that were collected so far.
 pub(super) struct SideReader<'a> {
@@ -64,6 +76,8 @@ pub(super) struct SideReader<'a> {
     spans: Vec<(i64, i64, i64)>,
     /// The query memory that is reserved for the complete call trees of the baseline or the candidate.
     charge: MemoryReservation,
+    /// The memory of the values in these trees.
+    pub(super) whole_bytes: usize,
 }
 
 impl<'a> SideReader<'a> {
@@ -95,6 +109,7 @@ impl<'a> SideReader<'a> {
             process_times: BTreeMap::new(),
             spans: Vec::new(),
             charge: request.memory.reserve_nothing(),
+            whole_bytes: 0,
         };
         let mut pieces = Vec::new();
         for range in ranges {
@@ -197,6 +212,7 @@ impl<'a> SideReader<'a> {
         // The comparison merges the call paths of these trees into one table, which needs as much memory as the trees themselves. Reserve
         // that amount.
         self.charge = charge;
+        self.whole_bytes = trees.iter().map(|(trees, _)| trees.current_memory_bytes()).sum();
         self.charge.resize_to_bytes(trees.iter().map(|(trees, _)| trees.memory_bytes()).sum()).await;
         if let Some(reading) = side.reading.as_mut().filter(|_| self.is_part && self.value > 0.0) {
             let kept = trees.iter().map(|(trees, weight)| trees.total_sample_value() as f64 * weight).sum::<f64>()
@@ -233,12 +249,13 @@ impl<'a> SideReader<'a> {
         Ok(lines)
     }
 
-    /// Splits the time of the baseline or the candidate into slices, and adds one row per slice to the comparison table.
-    pub(super) async fn read_slices(
-        &mut self,
-        table: ComparisonTable,
-        row: ComparisonRowScope,
-    ) -> Result<ComparisonTable, StatusError> {
+    /// Releases the memory of the trees from [`Self::read_whole`], once the table of the comparison has replaced them.
+    pub(super) async fn release_whole(&mut self) {
+        self.charge.resize_to_bytes(0).await;
+    }
+
+    /// Splits the time of the baseline or the candidate into slices.
+    pub(super) fn list_slices(&self, scope: ComparisonRowScope) -> Vec<RowSelection<'a>> {
         let mut rows = Vec::new();
         for (from_ms, to_ms) in cut_slices(self.spans.iter().map(|span| (span.0, span.1)).collect()) {
             let inside = |(first_ms, last_ms, held_ms): &(i64, i64, i64)| {
@@ -246,19 +263,13 @@ impl<'a> SideReader<'a> {
                     / (last_ms - first_ms + 1) as f64
             };
             let process_ms = self.spans.iter().map(inside).sum::<f64>() as i64;
-            rows.push((self.selection.within(from_ms, to_ms), process_ms));
+            rows.push(RowSelection { scope, selection: self.selection.within(from_ms, to_ms), process_ms });
         }
-        self.add_rows(table, row, &rows).await
+        rows
     }
 
-    /// Reads the profiles of each process in `chosen`, and adds one row per process to the comparison table. A process is identified by a
-    /// hash (its fingerprint).
-    pub(super) async fn read_processes(
-        &mut self,
-        table: ComparisonTable,
-        row: ComparisonRowScope,
-        chosen: BTreeSet<u64>,
-    ) -> Result<ComparisonTable, StatusError> {
+    /// Selects the profiles of each process in `chosen`. A process is identified by a hash (its fingerprint).
+    pub(super) fn list_processes(&self, scope: ComparisonRowScope, chosen: BTreeSet<u64>) -> Vec<RowSelection<'a>> {
         let mut rows = Vec::new();
         for fingerprint in chosen {
             // Widen the process's time range to whole days. Blocks have precomputed sums per day, which the query can then read instead of
@@ -266,35 +277,41 @@ impl<'a> SideReader<'a> {
             let (first_ms, last_ms) = self.process_times[&fingerprint];
             let from_ms = first_ms.div_euclid(DAY_MS) * DAY_MS;
             let to_ms = (last_ms.div_euclid(DAY_MS) + 1) * DAY_MS - 1;
-            rows.push((self.selection.restrict_to_process(fingerprint).within(from_ms, to_ms), 0));
+            let selection = self.selection.restrict_to_process(fingerprint).within(from_ms, to_ms);
+            rows.push(RowSelection { scope, selection, process_ms: 0 });
         }
-        self.add_rows(table, row, &rows).await
+        rows
     }
+}
 
-    /// Adds one row per time slice or process to the comparison table. Each entry of `rows` has the profiles to read, and for how many
-    /// milliseconds their processes ran.
-    ///
-    /// The values are plain sums and are not converted to rates. Estimating the sampling noise requires the actual number of samples.
-    async fn add_rows(
-        &mut self,
-        mut table: ComparisonTable,
-        row: ComparisonRowScope,
-        rows: &[(ResolvedSelection<'_>, i64)],
-    ) -> Result<ComparisonTable, StatusError> {
-        self.charge.resize_to_bytes(0).await;
-        for some in rows.chunks(if self.request.memory.should_minimise_memory_use() { 1 } else { ROWS_AT_ONCE }) {
-            let read = try_join_all(some.iter().map(|(selection, _)| selection.sum_sets())).await?;
-            let times: Vec<_> = some.iter().map(|(_, process_ms)| *process_ms).collect();
-            table = run_blocking(move || {
-                for ((parts, _), process_ms) in read.iter().zip(times) {
-                    table.add_row(row, parts, process_ms);
-                }
-                table
-            })
-            .await?;
-        }
-        Ok(table)
+/// Reads `rows`, and adds them to the table in their order. None of them needs more than `row_bytes_max`.
+///
+/// The values are plain sums and are not converted to rates. Estimating the sampling noise requires the actual number of samples.
+pub(super) async fn add_rows(
+    request: &Request,
+    mut table: ComparisonTable,
+    rows: &[RowSelection<'_>],
+    row_bytes_max: usize,
+) -> Result<ComparisonTable, StatusError> {
+    let bytes_max = usize::try_from(memory_limit_bytes() / ROWS_SHARE).unwrap_or(usize::MAX);
+    let fitting = (bytes_max / row_bytes_max.max(1)).clamp(ROWS_AT_ONCE[0], ROWS_AT_ONCE[1]);
+    for some in rows.chunks(request.limit_concurrency(fitting)) {
+        let reads: Vec<_> = some.iter().map(|row| row.selection.sum_sets()).collect();
+        let read = try_join_all(reads).await?;
+        // Reservations are rounded down, so many small ones would count as nothing.
+        let bytes = read.iter().flat_map(|(parts, _)| parts).map(SumSet::current_memory_bytes).sum();
+        let read: Vec<_> = read.into_iter().map(|(parts, _)| parts).collect();
+        let _charge = request.memory.reserve(bytes).await;
+        let places: Vec<_> = some.iter().map(|row| (row.scope, row.process_ms)).collect();
+        table = run_blocking(move || {
+            for (parts, (scope, process_ms)) in read.iter().zip(places) {
+                table.add_row(scope, parts, process_ms);
+            }
+            table
+        })
+        .await?;
     }
+    Ok(table)
 }
 
 fn scale(reading: &mut AggregatedProfileValue, part: f64) {

@@ -212,8 +212,11 @@ impl<'a> TableReader<'a> {
         let per_query = (PAIRS_PER_QUERY / functions.len()).clamp(SERVICES_PER_QUERY[0], SERVICES_PER_QUERY[1]);
         let counted =
             if functions.len() > NAMES_MAX { FunctionSelector::All } else { FunctionSelector::Names(functions) };
+        // The sums of the weight groups are cached by now. They hold all profiles, unless those of a second profiler are left out.
+        let has_two_profilers = report.notes.iter().any(|note| note.kind == "one_of_two_profilers");
+        let profiles = if has_two_profilers { &self.unweighted } else { &self.selection };
         for services in services.chunks(per_query) {
-            let (sums, _charge) = self.unweighted.restrict_to_services(services)?.table_by_service(&counted).await?;
+            let (sums, _charge) = profiles.restrict_to_services(services)?.table_by_service(&counted).await?;
             let mut functions = std::mem::take(&mut report.functions);
             let mut packages = std::mem::take(&mut report.packages);
             (report.functions, report.packages) = run_blocking(move || {

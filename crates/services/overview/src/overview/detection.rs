@@ -16,10 +16,14 @@ use flamelake_model::{DAY_MS, MINUTE_MS, StatusError, TimeRange};
 use flamelake_readings::reading::QueryResultCaveat;
 use flamelake_readings::topic::{ProfileCategory, is_lock_wait_measurement};
 use flamelake_rpc::large_answers::run_blocking;
+use futures::future::{join_all, try_join_all};
 
 use super::history::{EvaluationPoint, choose_history};
 use super::records::Records;
 use super::source::KindProfiles;
+
+/// The number of kinds of measurement whose histories a request reads concurrently.
+const HISTORIES_AT_ONCE: usize = 3;
 
 /// What has been found at one moment.
 #[derive(Default)]
@@ -100,12 +104,27 @@ impl<'a> Evaluation<'a, '_> {
                 is_lock_wait_measurement(&it.kind.name),
             )
         });
-        for kind in [main].into_iter().chain(others) {
-            let Some(today) = kind.read_grid(self.moment(), choose_history(self.until_ms)).await? else { continue };
-            let outcome = Box::pin(self.examine(kind, today, is_chosen(kind), watched, &mut found)).await;
-            found.failure = found.failure.or(outcome.err());
-            if watched == Watched::Costly && found.has_suspicion {
-                break;
+        let kinds: Vec<_> = [main].into_iter().chain(others).collect();
+        for some in kinds.chunks(main.request.limit_concurrency(HISTORIES_AT_ONCE)) {
+            let grids = Box::pin(self.read_today(some, &found)).await?;
+            let mut kinds_with_profiles = Vec::new();
+            let mut tests = Vec::new();
+            for (kind, today) in grids {
+                kinds_with_profiles.push(kind);
+                tests.push(Box::pin(self.choose_and_test(kind, today, is_chosen(kind), watched)));
+            }
+            for (kind, tested) in kinds_with_profiles.into_iter().zip(join_all(tests).await) {
+                let outcome = match tested {
+                    Ok((history, suspicions)) => {
+                        found.has_suspicion |= !suspicions.is_empty();
+                        if watched == Watched::Costly && found.has_suspicion {
+                            return Ok(found);
+                        }
+                        Box::pin(self.examine(kind, history, suspicions, &mut found)).await
+                    }
+                    Err(error) => Err(error),
+                };
+                found.failure = found.failure.or(outcome.err());
             }
             // Later kinds need only the functions of the main one.
             for it in found.histories.iter_mut().skip(1).filter_map(Arc::get_mut) {
@@ -115,32 +134,56 @@ impl<'a> Evaluation<'a, '_> {
         Ok(found)
     }
 
+    /// Reads the totals of the last hours, for those `kinds` that have any. `found` has what is known of the kinds before them.
+    async fn read_today<'k>(
+        &self,
+        kinds: &[&'k KindProfiles<'a>],
+        found: &Detection,
+    ) -> Result<Vec<(&'k KindProfiles<'a>, Grid)>, StatusError> {
+        let mut reads = Vec::new();
+        for kind in kinds {
+            reads.push(Box::pin(kind.read_grid(self.moment(), choose_history(self.until_ms))));
+        }
+        let mut grids: Vec<(_, Grid)> = Vec::new();
+        for (today, kind) in try_join_all(reads).await?.into_iter().zip(kinds) {
+            let Some(mut today) = today else { continue };
+            let earlier = found.histories.first().map(|main| &main.today);
+            if let Some(main) = earlier.or(grids.first().map(|(_, main)| main)) {
+                today.add_minutes_without_waits(main);
+                today.mark_dead_pods(main);
+            } else {
+                today.mark_stopped_pods();
+            }
+            grids.push((*kind, today));
+        }
+        Ok(grids)
+    }
+
     /// The totals of the main kind measure the work, so they are read even if that kind is not chosen.
-    async fn examine(
+    async fn choose_and_test(
         &self,
         kind: &KindProfiles<'a>,
-        mut today: Grid,
+        today: Grid,
         is_chosen: bool,
         watched: Watched,
-        found: &mut Detection,
-    ) -> Result<(), StatusError> {
-        if let Some(main) = found.histories.first() {
-            today.add_minutes_without_waits(&main.today);
-            today.mark_dead_pods(&main.today);
-        } else {
-            today.mark_stopped_pods();
-        }
+    ) -> Result<(History, Vec<Suspicion>), StatusError> {
         let mut functions =
             if is_chosen { kind.choose_functions(&today, self.lasting).await? } else { BTreeSet::new() };
         if watched == Watched::Costly {
             functions = kind.list_costly(self.moment(), &today, &functions, self.lasting).await?;
         }
         let today = kind.add_functions(self.moment(), today, &functions).await?;
-        let (history, suspicions) = Box::pin(self.test(kind, today, &functions)).await?;
-        found.has_suspicion |= !suspicions.is_empty();
-        if watched == Watched::Costly && found.has_suspicion {
-            return Ok(());
-        }
+        Box::pin(self.test(kind, today, &functions)).await
+    }
+
+    /// Adds the verdicts about one kind to `found`. They depend on those about the kinds before it.
+    async fn examine(
+        &self,
+        kind: &KindProfiles<'a>,
+        history: History,
+        suspicions: Vec<Suspicion>,
+        found: &mut Detection,
+    ) -> Result<(), StatusError> {
         let history = Arc::new(history);
         found.histories.push(Arc::clone(&history));
         if kind.kind == self.kinds[0].kind {

@@ -26,8 +26,8 @@ pub const ROOT_PATH: CallPathId = 0;
 
 const UNKNOWN_NAME: NameId = u32::MAX;
 /// The ids of the call tries' nodes are forgotten once they take more than this many entries per stored call, and more than
-/// [`KEPT_NODES_MIN`]. That is enough for the last hour in a cluster, which has seven tries per program: four of blocks and three of heads.
-const KEPT_FACTOR: usize = 8;
+/// [`KEPT_NODES_MIN`]. That is enough for a week, which has a trie for each day, and some smaller ones for the blocks and heads of today.
+const KEPT_FACTOR: usize = 16;
 const KEPT_NODES_MIN: usize = 1 << 20;
 /// The memory of one path with its entry in the index, in bytes.
 const PATH_BYTES: usize = 40;
