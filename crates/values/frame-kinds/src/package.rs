@@ -2,6 +2,7 @@
 
 mod origin;
 mod unlisted;
+mod class;
 
 use std::borrow::Cow;
 
@@ -9,8 +10,9 @@ use flamelake_frame_names::source_file::{
     is_interpreted, is_script_extension, is_script_file, normalise_path, split_around,
 };
 
+pub use self::class::FunctionClass;
 pub use self::origin::{is_application_code, is_system_binary, origin_of};
-pub use self::unlisted::{CallRole, StackContext, UnlistedLibraries, organisation_of};
+pub use self::unlisted::{CallRole, NameRole, StackContext, UnlistedLibraries, organisation_of};
 use crate::frame_kind::{FrameKind, MatchMode};
 
 /// The placeholder package for names that do not contain a package, such as C functions and raw addresses.

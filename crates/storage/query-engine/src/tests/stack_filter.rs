@@ -71,7 +71,37 @@ fn own_code_leaves_out_a_library_that_only_its_stack_reveals() {
     }
 }
 
+const JVM_METHODS: [&str; 8] = [
+    "com/acme/A.f",
+    "com/acme/B.g",
+    "org/tinydb/T.scan",
+    "net/zip/Z.pack",
+    "com/zaxxer/Pool.get",
+    "org/apache/catalina/Chain.next",
+    "java/util/Map.get",
+    "org/tinydb/T.scan+com/zaxxer/Pool.get",
+];
+
 proptest! {
+    #[test]
+    fn a_table_finds_the_same_unlisted_libraries_as_the_filtered_tree(
+        stacks in proptest::collection::vec((proptest::collection::vec(0..JVM_METHODS.len(), 1..8), 1..9_i64), 1..12),
+        has_inlined: bool,
+        rules in "own|own as_own=tinydb|own as_library=B|hide=origin:own|show=origin:library",
+    ) {
+        let methods = &JVM_METHODS[..JVM_METHODS.len() - usize::from(!has_inlined)];
+        let to_text = |calls: &[usize]| calls.iter().map(|at| methods[at % methods.len()]).collect::<Vec<_>>().join(";");
+        let texts: Vec<_> = stacks.iter().map(|(calls, value)| (to_text(calls), *value)).collect();
+        let stacks: Vec<_> = texts.iter().map(|(text, value)| (text.as_str(), *value)).collect();
+        let fleet = [profile(1, 100, labels("a", CPU, &[]), &stacks)];
+        let filter = SampleFilter { stacks: Some(StackFilter::parse(&rules).unwrap().into()), ..SampleFilter::default() };
+        let tree = Tree::try_from(ask(&fleet, &tree_query("{}", filter.clone())).result).unwrap();
+        let kind = kind::Table { functions: FunctionSelector::All, is_by_service: false };
+        let table = ask(&fleet, &Query::new(selection("{}", 0, 2_000), kind).with_filter(filter));
+        let expected = TrieSum::from(&tree).fold_rows(&FunctionSelector::All);
+        prop_assert_eq!(FunctionTable::try_from(table.result).unwrap(), PackedRows::from(&expected).into());
+    }
+
     #[test]
     fn a_table_without_hidden_functions_equals_that_of_the_filtered_tree(pushes in proptest::collection::vec(any_push(), 1..12), rules in r"((hide|show)=[a-d](\|[a-d])? ){1,3}") {
         let fleet = pushes.concat();
@@ -113,7 +143,7 @@ proptest! {
         let total = |query: Query| -> i64 {
             match ask(&fleet, &query).result {
                 PartialResult::Sums(sums) => sums.into_merged_tree().folded_stacks().values().sum(),
-                PartialResult::Pprof(bytes) => <Profile as prost::Message>::decode(&bytes[..]).unwrap().sample.iter().map(|it| it.value[0]).sum(),
+                PartialResult::Pprof(profile) => <Profile as prost::Message>::decode(&profile.encode()[..]).unwrap().sample.iter().map(|it| it.value[0]).sum(),
                 PartialResult::TimeSeries(series) => series.iter().flat_map(|it| &it.points).map(|it| it.sum).sum(),
                 PartialResult::FunctionSeries(table) if table.functions.is_empty() => table.totals.iter().flat_map(|it| &it.points).map(|it| it.value).sum(),
                 PartialResult::FunctionSeries(table) => table.functions.iter().flat_map(|it| &it.points).map(|it| it.self_value).sum(),

@@ -271,6 +271,50 @@ impl TrieSum {
         RowsOfTrie { trie: Arc::clone(&self.trie), sums }
     }
 
+    /// Like [`Self::sum_functions_except`], where the callers decide whether a call is hidden. `enter` gets the state of the caller and the
+    /// name id of the call. It returns the state of the call, and whether it is shown. The root has the default state.
+    pub fn sum_shown_calls<S: Copy + Default>(&self, mut enter: impl FnMut(S, NameId) -> (S, bool)) -> RowsOfTrie {
+        #[derive(Clone, Copy, Default)]
+        struct Call<S> {
+            state: S,
+            /// The innermost function of the path that is shown.
+            owner: Option<NameId>,
+            /// Whether the call is shown, and is not a recursive one.
+            is_outermost: bool,
+            /// The sum of the values that the walk had passed before the call.
+            passed: i64,
+        }
+        let mut sums: SumsByName = vec![[0; 2]; self.trie.name_count()].into();
+        let mut is_open = vec![false; sums.len()];
+        let mut callers = Vec::new();
+        let mut call = Call::<S>::default();
+        let mut passed = 0_i64;
+        self.trie.visit(self.node_values(), |step| match step {
+            Step::Enter(name) => {
+                let (state, is_shown) = enter(call.state, name);
+                let is_outermost = is_shown && !std::mem::replace(&mut is_open[name as usize], true);
+                callers.push(call);
+                call = Call { state, owner: if is_shown { Some(name) } else { call.owner }, is_outermost, passed };
+            }
+            Step::Add(value) => {
+                passed = passed.wrapping_add(value);
+                if let Some(name) = call.owner {
+                    let [own, _] = &mut sums[name as usize];
+                    *own = own.wrapping_add(value);
+                }
+            }
+            Step::Leave => {
+                if let Some(name) = call.owner.filter(|_| call.is_outermost) {
+                    is_open[name as usize] = false;
+                    let [_, total] = &mut sums[name as usize];
+                    *total = total.wrapping_add(passed.wrapping_sub(call.passed));
+                }
+                call = callers.pop().unwrap_or_default();
+            }
+        });
+        RowsOfTrie { trie: Arc::clone(&self.trie), sums }
+    }
+
     #[inline]
     fn sums_by_name(&self) -> &[SelfAndTotalPair] {
         self.functions.get_or_init(|| self.fold_functions())

@@ -55,6 +55,33 @@ impl CallRole {
     }
 }
 
+/// A [`CallRole`] before the organisations of a call tree are numbered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NameRole {
+    /// See [`CallRole::Library`].
+    Library,
+    /// See [`CallRole::Host`].
+    Host,
+    /// A JVM method that looks like own code. Its name begins with its organisation, which has this many bytes.
+    Presumed(u32),
+    /// See [`CallRole::Other`].
+    Other,
+}
+
+impl NameRole {
+    pub(super) fn of(function: &str, origin: CodeOrigin) -> Self {
+        match origin {
+            CodeOrigin::Library if FrameKind::Host.includes(function) => Self::Host,
+            CodeOrigin::Library if !is_dispatching(function) => Self::Library,
+            CodeOrigin::Own => match organisation_of(function).filter(|_| is_jvm_method(function)) {
+                Some(organisation) => Self::Presumed(organisation.len() as u32),
+                None => Self::Other,
+            },
+            _ => Self::Other,
+        }
+    }
+}
+
 /// What the frames of a stack have shown, from the root down to one frame. The default is that of the root.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct StackContext {
@@ -82,7 +109,7 @@ struct Owner {
 }
 
 /// Applies the rule to the nodes of one call tree, callers first.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct UnlistedLibraries {
     organisations: HashMap<String, u32>,
     owners: Vec<Owner>,
@@ -91,18 +118,23 @@ pub struct UnlistedLibraries {
 impl UnlistedLibraries {
     /// Returns the role of a function whose name, file and binary suggest `origin`.
     pub fn classify(&mut self, function: &str, origin: CodeOrigin) -> CallRole {
-        match origin {
-            CodeOrigin::Library if FrameKind::Host.includes(function) => CallRole::Host,
-            CodeOrigin::Library if !is_dispatching(function) => CallRole::Library,
-            CodeOrigin::Own => match organisation_of(function).filter(|_| is_jvm_method(function)) {
-                Some(organisation) => CallRole::Presumed(self.number(organisation)),
-                None => CallRole::Other,
-            },
-            _ => CallRole::Other,
+        self.number_role(function, NameRole::of(function, origin))
+    }
+
+    /// Like [`Self::classify`], for a function whose role is known.
+    pub fn number_role(&mut self, function: &str, role: NameRole) -> CallRole {
+        match role {
+            NameRole::Library => CallRole::Library,
+            NameRole::Host => CallRole::Host,
+            NameRole::Presumed(bytes) => CallRole::Presumed(self.number(&function[..bytes as usize])),
+            NameRole::Other => CallRole::Other,
         }
     }
 
     fn number(&mut self, organisation: &str) -> u32 {
+        if let Some(number) = self.organisations.get(organisation) {
+            return *number;
+        }
         let next = self.organisations.len() as u32;
         *self.organisations.entry(organisation.replace('.', "/")).or_insert(next)
     }
@@ -110,6 +142,11 @@ impl UnlistedLibraries {
     /// Whether any function so far was a JVM method that looks like own code. Until then, every stack has the default context.
     pub fn has_organisations(&self) -> bool {
         !self.organisations.is_empty()
+    }
+
+    /// Whether the functions so far belong to several organisations. Otherwise none of them can be an unlisted library.
+    pub fn has_several_organisations(&self) -> bool {
+        self.organisations.len() > 1
     }
 
     /// Returns the context of a frame with `role`, whose caller has the context `caller`.
