@@ -8,7 +8,7 @@
 //! the version of the uploaded symbols.
 
 use std::any::Any;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_call_tree::top_k::CallTrie;
@@ -16,11 +16,9 @@ use flamelake_debuginfo::PerQuerySymbolTableLookup;
 use flamelake_model::{MINUTE_MS, StatusError, TimeRange, TimestampMs, TimestampNs, label_name};
 use flamelake_query_engine::{
     BlocksKey, BuiltServiceSum, CacheKey, CacheableQueryResult, Keyed, QueryCacheHandle, ServiceSum, ServiceSumBuilder,
-    query_needs_symbols,
+    query_needs_location_trees, query_needs_symbols,
 };
 use flamelake_query_model::query::{CachedBlocks, Kind, PartialAnswer, PartialResult, Query, Reads, SumDetail, kind};
-use foldhash::HashMap;
-use parking_lot::Mutex;
 
 use crate::error::StoreGatewayError;
 
@@ -126,6 +124,20 @@ impl CacheableQueryResult for OversizedTreeMarker {
     }
 }
 
+/// A cache entry which records that a subquery has run. Merging its call trees by name costs more than computing them, so that is done
+/// only if it runs again.
+struct SeenMarker;
+
+impl Keyed for SeenMarker {
+    type Key = BlocksKey;
+}
+
+impl CacheableQueryResult for SeenMarker {
+    fn own_bytes(&self) -> usize {
+        0
+    }
+}
+
 /// The cacheable part of a query: the query restricted to a subset of its blocks.
 pub(crate) struct Subquery {
     /// The ids of the blocks, in ascending order.
@@ -165,6 +177,15 @@ impl Subquery {
     /// Returns the ids of the subquery's blocks, in ascending order.
     pub(crate) fn blocks(&self) -> &[Ulid] {
         &self.blocks
+    }
+
+    /// Records that the subquery has run, and returns whether it had run before.
+    fn mark_as_seen(&self, cache: &QueryCacheHandle) -> bool {
+        let was_seen = cache.get::<SeenMarker>(&self.key).is_some();
+        if !was_seen {
+            cache.try_insert_long_lived(&self.key, &Arc::new(SeenMarker));
+        }
+        was_seen
     }
 
     /// Returns the key of the service sum that `builder` makes of these blocks.
@@ -235,6 +256,26 @@ pub(crate) async fn choose_subqueries(
     Ok(subqueries)
 }
 
+/// Records that a query has read `blocks`. Call it if some of them were unknown before, so that its subqueries could not be chosen.
+pub(crate) async fn mark_subqueries_as_seen(
+    cache: &QueryCacheHandle,
+    names: &PerQuerySymbolTableLookup,
+    blocks: &[Ulid],
+    query: &Query,
+) -> Result<(), StatusError> {
+    if matches!(query.kind, Kind::CallTree(_)) {
+        for subquery in choose_subqueries(cache, names, blocks, query).await? {
+            subquery.mark_as_seen(cache);
+        }
+    }
+    Ok(())
+}
+
+/// Whether [`cache_block_outline`] has been called for all `blocks`.
+pub(crate) fn are_blocks_known(cache: &QueryCacheHandle, blocks: &[Ulid]) -> bool {
+    blocks.iter().all(|block| cache.get::<BlockOutline>(block).is_some())
+}
+
 /// Whether a weight group of a table has only some of a process's profiles in the block. That is usual near the ends of the range, and
 /// moves with it. Such a block would change the cache key of all others with each refresh.
 fn is_cut_by_weights(outline: &BlockOutline, query: &Query) -> bool {
@@ -259,19 +300,12 @@ fn drop_outermost(outlines: &mut Vec<Arc<BlockOutline>>) {
 pub(crate) struct AnswerCache {
     answer_bytes_max: usize,
     sum_bytes_max: usize,
-    /// Locks by cache key, which ensure that only one query at a time builds the sum of a service's samples. Other queries wait and then
-    /// use the cached sum.
-    building: Mutex<HashMap<CacheKey, Weak<tokio::sync::Mutex<()>>>>,
 }
 
 impl AnswerCache {
     /// Creates the cache. `bytes_max` is the size of the result cache in which the answers are stored.
     pub(crate) fn new(bytes_max: u64) -> Self {
-        Self {
-            answer_bytes_max: (bytes_max / ANSWER_SHARE) as usize,
-            sum_bytes_max: (bytes_max / SUM_SHARE) as usize,
-            building: Mutex::default(),
-        }
+        Self { answer_bytes_max: (bytes_max / ANSWER_SHARE) as usize, sum_bytes_max: (bytes_max / SUM_SHARE) as usize }
     }
 
     pub(crate) fn get(cache: &QueryCacheHandle, subquery: &Subquery, query: &Query) -> Option<PartialAnswer> {
@@ -296,10 +330,22 @@ impl AnswerCache {
 
     /// Returns a builder that sums one service's samples by stack over the blocks of `subquery`. The query can then be answered from that
     /// sum, which is cached. Returns `None` if the sum cannot answer the query or is not worth building.
-    pub(crate) fn plan_sum(&self, subquery: &Subquery, query: &Query) -> Option<ServiceSumBuilder> {
-        let is_worth = subquery.is_lasting && subquery.blocks.len() >= kind::MERGED_BLOCKS_MIN;
-        ServiceSumBuilder::for_query_if_cacheable(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max)
-            .filter(|_| is_worth)
+    ///
+    /// Building a sum takes the location trees of all blocks. A query that needs only their function trees is cheaper without it, and uses
+    /// it only if it is cached.
+    pub(crate) fn plan_sum(
+        &self,
+        cache: &QueryCacheHandle,
+        subquery: &Subquery,
+        query: &Query,
+    ) -> Option<ServiceSumBuilder> {
+        if !subquery.is_lasting || subquery.blocks.len() < kind::MERGED_BLOCKS_MIN {
+            return None;
+        }
+        let builder =
+            ServiceSumBuilder::for_query_if_cacheable(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max)?;
+        let is_cached = cache.get::<ServiceSum>(&subquery.sum_key(&builder)).is_some();
+        (is_cached || query_needs_location_trees(query)).then_some(builder)
     }
 
     /// Returns a service's samples summed by stack, from the cache if possible. Otherwise it runs `build`, which returns the sum and
@@ -314,7 +360,7 @@ impl AnswerCache {
         build: impl Future<Output = Result<BuiltServiceSum, StatusError>>,
     ) -> Result<Arc<ServiceSum>, StatusError> {
         let key = &subquery.sum_key(builder);
-        let _only_builder = self.find_lock(CacheKey::from_inputs(key)).lock_owned().await;
+        let _only_builder = cache.lock_key::<ServiceSum>(key).await;
         if let Some(sum) = cache.get::<ServiceSum>(key) {
             return Ok(sum);
         }
@@ -329,18 +375,8 @@ impl AnswerCache {
     /// If the cache has a sum of a service's samples that can answer `subquery`, marks that sum as recently used. This keeps it from being
     /// evicted while queries are served from cached answers. Rebuilding the sum would require reading the block of every day.
     pub(crate) fn touch_sum(&self, cache: &QueryCacheHandle, subquery: &Subquery, query: &Query) {
-        if let Some(builder) = self.plan_sum(subquery, query) {
-            cache.get::<ServiceSum>(&subquery.sum_key(&builder));
-        }
-    }
-
-    fn find_lock(&self, key: CacheKey) -> Arc<tokio::sync::Mutex<()>> {
-        let mut building = self.building.lock();
-        // Forget the locks that no query holds or waits for, so that the map stays small.
-        building.retain(|_, lock| lock.strong_count() > 0);
-        let lock = building.get(&key).and_then(Weak::upgrade).unwrap_or_default();
-        building.insert(key, Arc::downgrade(&lock));
-        lock
+        // Planning looks the sum up, which counts as a use.
+        self.plan_sum(cache, subquery, query);
     }
 
     /// Caches an answer if it is complete and small enough. Returns the answer, with its trees compacted.
@@ -355,6 +391,7 @@ impl AnswerCache {
         }
         let bytes_max = self.answer_bytes_max;
         let fits = match answer.result {
+            PartialResult::Sums(ref trees) if trees.call_tries().count() > 1 && !subquery.mark_as_seen(cache) => false,
             PartialResult::Sums(mut trees) => {
                 let compact = move || {
                     (trees.try_merge_into_single_tree(bytes_max) && trees.current_memory_bytes() <= bytes_max, trees)

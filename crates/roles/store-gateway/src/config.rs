@@ -19,7 +19,7 @@ flamelake_config::section! {
         /// the cache.
         "store-gateway.local-cache-age-max" => pub local_cache_age_max: Duration = Duration::from_secs(12 * 3600),
         /// Maximum number of blocks that all queries of this process read at the same time. Further blocks wait.
-        "store-gateway.blocks-concurrent-max" => pub blocks_concurrent_max: usize = 16,
+        "store-gateway.blocks-concurrent-max" => pub blocks_concurrent_max: usize = 64,
         /// Maximum number of blocks per query. Queries that need more fail with `resource_exhausted`.
         "store-gateway.blocks-per-query-max" => pub blocks_per_query_max: usize = 50_000,
     }

@@ -21,10 +21,15 @@ const MEASURE_EVERY: Duration = Duration::from_millis(10);
 /// One in so many permits is left for the first blocks of queries.
 const RESERVED_SHARE: usize = 4;
 
+/// Maximum number of first blocks that are read without regard to the free memory.
+const UNMEASURED_READS_MAX: usize = 16;
+
 /// Limits how many blocks a store-gateway reads at the same time.
 #[derive(Debug)]
 pub(crate) struct BlockPermits {
     permits: FairSemaphore<TenantId>,
+    /// A first block needs one of these too, unless it is known to fit into the free memory.
+    unmeasured: FairSemaphore<TenantId>,
     /// While this many blocks are being read, no query gets a further one.
     shared_max: usize,
     /// Each [`BlockPermit`] holds a clone, so the count of references tells how many blocks are being read.
@@ -44,6 +49,7 @@ struct Measurement {
 #[derive(Debug)]
 pub(crate) struct BlockPermit {
     _permit: FairPermit<TenantId>,
+    _unmeasured: Option<FairPermit<TenantId>>,
     _counted: Arc<()>,
 }
 
@@ -51,6 +57,7 @@ impl BlockPermits {
     pub(crate) fn new(blocks_max: usize, memory: MemoryPressure, clock: SharedClock) -> Self {
         Self {
             permits: FairSemaphore::new(blocks_max),
+            unmeasured: FairSemaphore::new(UNMEASURED_READS_MAX),
             shared_max: blocks_max - blocks_max / RESERVED_SHARE,
             reads: Arc::default(),
             memory,
@@ -61,7 +68,13 @@ impl BlockPermits {
 
     /// Waits for the permit of a query that reads no other block. It comes even if memory is short, so that every query makes progress.
     pub(crate) async fn take_first(&self, tenant: &TenantId) -> BlockPermit {
-        BlockPermit { _permit: self.permits.acquire(tenant).await, _counted: Arc::clone(&self.reads) }
+        let mut unmeasured = self.unmeasured.try_acquire();
+        // The count includes the reference of `self`, which stands for this read.
+        if unmeasured.is_none() && Arc::strong_count(&self.reads) > self.fitting() {
+            unmeasured = Some(self.unmeasured.acquire(tenant).await);
+        }
+        let permit = self.permits.acquire(tenant).await;
+        BlockPermit { _permit: permit, _unmeasured: unmeasured, _counted: Arc::clone(&self.reads) }
     }
 
     /// Takes the permit of a further block, if there is room for it now.
@@ -69,7 +82,11 @@ impl BlockPermits {
         let counted = Arc::clone(&self.reads);
         let reads = Arc::strong_count(&counted) - 1;
         let has_room = reads <= self.shared_max && reads <= self.fitting();
-        Some(BlockPermit { _permit: has_room.then(|| self.permits.try_acquire())??, _counted: counted })
+        Some(BlockPermit {
+            _permit: has_room.then(|| self.permits.try_acquire())??,
+            _unmeasured: None,
+            _counted: counted,
+        })
     }
 
     /// How many reads fit into the free memory. An ingester or uploads in the same process may use most of it.
@@ -90,6 +107,7 @@ mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
     use flamelake_testkit::FakeClock;
+    use futures::FutureExt as _;
 
     use super::*;
 
@@ -104,6 +122,14 @@ mod tests {
         assert!(permits.try_take_further().is_none());
         drop(first_query);
         assert!(permits.try_take_further().is_some());
+    }
+
+    #[test]
+    fn few_first_blocks_are_read_beyond_the_free_memory() {
+        let memory = MemoryPressure::with_limit_and_usage_probe(3 * MEMORY_PER_BLOCK_READ_BYTES, || Some(0));
+        let permits = BlockPermits::new(64, memory, FakeClock::default().to_shared_clock());
+        let taken: Vec<_> = (0..64).map_while(|_| permits.take_first(&TenantId::anonymous()).now_or_never()).collect();
+        assert_eq!(taken.len(), UNMEASURED_READS_MAX);
     }
 
     #[test]

@@ -6,13 +6,15 @@
 
 use std::any::{Any, TypeId};
 use std::hash::{Hash, Hasher};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use flamelake_call_tree::top_k::CallTrie;
 use flamelake_model::TenantId;
 use flamelake_runtime::cache::{Cache, CacheValue, EvictionScope, SharedPart, UseTick};
+use foldhash::HashMap;
+use futures::lock::{Mutex as AsyncMutex, OwnedMutexGuard};
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -83,7 +85,11 @@ impl Hasher for HashedBytes {
 
 /// A cache of query results with a memory limit. Clones share the same entries.
 #[derive(Clone, Debug)]
-pub struct SharedQueryResultCache(Arc<Mutex<Cache<Slot, dyn CacheableQueryResult>>>);
+pub struct SharedQueryResultCache {
+    entries: Arc<Mutex<Cache<Slot, dyn CacheableQueryResult>>>,
+    /// The locks of the values that are being computed.
+    computing: Arc<Mutex<HashMap<Slot, Weak<AsyncMutex<()>>>>>,
+}
 
 /// One query's handle to a [`SharedQueryResultCache`]. The default handle caches nothing. Cloning is cheap.
 #[derive(Clone, Debug, Default)]
@@ -121,7 +127,8 @@ type Slot = (CacheKey, TypeId, TenantId);
 impl SharedQueryResultCache {
     /// Creates an empty cache.
     pub fn new(bytes_max: u64) -> Self {
-        Self(Arc::new(Mutex::new(Cache::new(usize::try_from(bytes_max).unwrap_or(usize::MAX)))))
+        let entries = Cache::new(usize::try_from(bytes_max).unwrap_or(usize::MAX));
+        Self { entries: Arc::new(Mutex::new(entries)), computing: Arc::default() }
     }
 
     /// Returns the handle for a new query of `tenant`, and drops the entries that have been idle for too long.
@@ -142,12 +149,12 @@ impl SharedQueryResultCache {
 
     /// Returns the total memory of all entries, in bytes.
     pub fn memory_bytes(&self) -> usize {
-        self.0.lock().bytes()
+        self.entries.lock().bytes()
     }
 
     /// Freeing large values takes time, so those that `change` evicts are dropped after the lock is released.
     fn change<T>(&self, change: impl FnOnce(&mut Cache<Slot, dyn CacheableQueryResult>) -> T) -> T {
-        let mut cache = self.0.lock();
+        let mut cache = self.entries.lock();
         let result = change(&mut cache);
         let _evicted = cache.take_evicted();
         drop(cache);
@@ -174,8 +181,18 @@ impl QueryCacheHandle {
     pub fn get<T: Keyed>(&self, key: &T::Key) -> Option<Arc<T>> {
         let access = self.access.as_ref()?;
         let slot = access.find_slot::<T>(key);
-        let value: Arc<dyn Any + Send + Sync> = access.cache.0.lock().get(&slot)?;
+        let value: Arc<dyn Any + Send + Sync> = access.cache.entries.lock().get(&slot)?;
         value.downcast().ok()
+    }
+
+    /// Waits until no other query computes the value for `key`. Hold the result from before the lookup until the value is stored. A web page
+    /// sends several queries at once, and only the first then computes what they share. A background query takes no lock.
+    pub async fn lock_key<T: Keyed>(&self, key: &T::Key) -> Option<OwnedMutexGuard<()>>
+    where
+        T::Key: Sync,
+    {
+        let access = self.find_access_for_results()?;
+        Some(access.find_lock(access.find_slot::<T>(key)).lock_owned().await)
     }
 
     /// Stores an intermediate result in place of any earlier one. Returns false if the cache has no room for it.
@@ -223,6 +240,15 @@ impl Access {
         (CacheKey::from_inputs(key), TypeId::of::<T>(), self.tenant.clone())
     }
 
+    fn find_lock(&self, slot: Slot) -> Arc<AsyncMutex<()>> {
+        let mut computing = self.cache.computing.lock();
+        // Forget the locks that no query holds or waits for, so that the map stays small.
+        computing.retain(|_, lock| lock.strong_count() > 0);
+        let lock = computing.get(&slot).and_then(Weak::upgrade).unwrap_or_default();
+        computing.insert(slot, Arc::downgrade(&lock));
+        lock
+    }
+
     fn insert<T: Keyed>(&self, key: &T::Key, value: &Arc<T>, evicts: EvictionScope, reprieves: u32) -> bool {
         let slot = self.find_slot::<T>(key);
         let trie_bytes: usize = value.list_tries().iter().map(|trie| trie.memory_bytes()).sum();
@@ -232,7 +258,7 @@ impl Access {
 
     /// A value of more than two thirds of the cache would leave no room for the other results of its query.
     fn can_hold(&self, bytes: usize) -> bool {
-        bytes <= self.cache.0.lock().bytes_max() / 3 * 2
+        bytes <= self.cache.entries.lock().bytes_max() / 3 * 2
     }
 }
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use flamelake_call_tree::top_k::{CallTrie, RowsOfTrie};
-use flamelake_query_model::query::{QueryStats, SampleFilter};
+use flamelake_query_model::query::{Query, QueryStats, Reads, SampleFilter, SumDetail};
 use flamelake_query_model::stack_filter::StackFilter;
 use flamelake_runtime::yield_to_other_tasks;
 use flamelake_stack_filtering::{HiddenFunctions, StackFilterLocationMatcher, StackFilterProgress};
@@ -52,6 +52,15 @@ pub(crate) fn as_hiding_filter(filter: &SampleFilter) -> Option<&StackFilter> {
     let SampleFilter { call_site, leaf_skips, through, stacks, .. } = filter;
     let has_other_rules = !call_site.is_empty() || !leaf_skips.is_empty() || through.is_some();
     stacks.as_deref().filter(|stacks| stacks.only_hides_functions() && !has_other_rules)
+}
+
+/// Whether a query needs the location tree of each partition, which costs far more than its function tree.
+pub fn query_needs_location_trees(query: &Query) -> bool {
+    match query.reads() {
+        Reads::Sums(SumDetail::Locations) => true,
+        Reads::Sums(SumDetail::Functions) if as_hiding_filter(&query.filter).is_some() => false,
+        _ => query.stack_filter().is_some(),
+    }
 }
 
 /// Lists the functions that `stacks` hides in a partition. Returns `None` if their names do not tell that.

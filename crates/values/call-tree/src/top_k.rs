@@ -201,8 +201,11 @@ impl SumSet {
     pub fn try_merge_into_single_tree(&mut self, bytes_max: usize) -> bool {
         let mut trees = std::mem::replace(self, Self::new(self.demand.clone())).into_trees();
         if let [tree] = &mut trees[..] {
-            tree.detach();
             tree.release_keeper();
+            // A comparison matches a shared trie by name once for all its slices, but a private copy each time.
+            if tree.own_bytes() > bytes_max {
+                tree.detach();
+            }
         } else if let Some(merged) = whole::merge(&trees, bytes_max.saturating_mul(2)) {
             trees = vec![merged];
         }

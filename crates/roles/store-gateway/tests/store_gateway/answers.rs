@@ -348,7 +348,7 @@ async fn a_query_waits_for_the_turns_of_another() {
 
 #[tokio::test]
 async fn a_query_over_many_blocks_leaves_turns_for_a_small_one() {
-    let world = World::new(StoreGatewayConfig::default());
+    let world = World::new(StoreGatewayConfig { blocks_concurrent_max: 16, ..StoreGatewayConfig::default() });
     let numbers: Vec<u64> = (1..=40).collect();
     for number in &numbers {
         world.block(*number, "main 1").await;
@@ -456,9 +456,30 @@ async fn many_days_of_a_service_are_summed_once_and_answer_as_each_day_does() {
             blocks_read.push((world.metric("blocks_read_total") - before) as u64);
             assert_eq!(found, expected, "{query:?}");
         }
-        // The oldest and the newest block are always read, because they are left out of the cached sum.
+        // The first query with a filter builds the sum. The oldest and the newest block are left out of it, and so are always read.
         let later = if cache_bytes > 1 << 20 { 2 } else { DAYS };
-        assert_eq!(blocks_read, [&[DAYS][..], &[later; 14]].concat());
+        assert_eq!(blocks_read, [&[DAYS; 4][..], &[later; 11]].concat());
+    }
+}
+
+#[tokio::test]
+async fn the_trees_of_many_days_are_merged_only_for_a_query_that_comes_again() {
+    let days: Vec<_> = (1..=DAYS).collect();
+    let [tree, table, _] = readings("");
+    // It makes no difference whether another query has opened the blocks.
+    for earlier in [None, Some(&table)] {
+        let world = World::new(StoreGatewayConfig::default());
+        store_daily_builds(&world, 5).await;
+        if let Some(query) = earlier {
+            add_answer(&world, query, &days, &mut BTreeMap::new()).await;
+        }
+        let mut blocks_read = Vec::new();
+        for _ in 0..3 {
+            let before = world.metric("blocks_read_total");
+            add_answer(&world, &tree, &days, &mut BTreeMap::new()).await;
+            blocks_read.push((world.metric("blocks_read_total") - before) as u64);
+        }
+        assert_eq!(blocks_read, [DAYS, DAYS, 2]);
     }
 }
 
