@@ -121,30 +121,43 @@ impl ProcessCoverage {
         self.summaries.len().max(self.groups.iter().map(|group| group.sums.len()).sum()) + self.members.len()
     }
 
-    /// Moves the pushes of `other` into `self`.
+    /// Moves the pushes of `other` into `self`. Parts mostly follow each other in time, so only their overlap is joined.
     fn merge(&mut self, other: &mut Self, cell_ms: i64) {
-        let (summaries, [own_indexes, other_indexes]) = join_summaries([&self.summaries, &other.summaries], cell_ms);
-        self.renumber(&own_indexes);
-        other.renumber(&other_indexes);
+        let start_of = |process: &Self| process.summaries.first().map(|summary| summary.first_ms);
+        if start_of(other) < start_of(self) {
+            std::mem::swap(self, other);
+        }
+        let other_start = start_of(other);
+        let settled = self.summaries.partition_point(|summary| Some(summary.first_ms) < other_start).saturating_sub(1);
+        let (joined, [own_indexes, other_indexes]) =
+            join_summaries([&self.summaries[settled..], &other.summaries], cell_ms);
+        self.summaries.truncate(settled);
+        self.summaries.extend(joined);
+        self.renumber(settled, &own_indexes, settled);
+        other.renumber(0, &other_indexes, settled);
         let by_group = |left: &GroupTotals, right: &GroupTotals| left.group.cmp(&right.group);
         let [left, right] = [&mut self.groups, &mut other.groups].map(std::mem::take);
         self.groups = merge_sorted(left, right, by_group, |group, other| {
             group.sums.extend(other.sums);
             true
         });
-        for group in &mut self.groups {
-            GroupTotals::sort_and_sum_duplicates(&mut group.sums);
+        for GroupTotals { sums, .. } in &mut self.groups {
+            let mut unsettled = sums.split_off(sums.partition_point(|(summary, _)| (*summary as usize) < settled));
+            GroupTotals::sort_and_sum_duplicates(&mut unsettled);
+            sums.append(&mut unsettled);
         }
-        self.summaries = summaries;
         self.sender = self.sender.max(other.sender);
         self.members.append(&mut other.members);
         PoolMember::sort_and_join(&mut self.members);
     }
 
-    /// Replaces each index by which the sums refer to a push summary with its entry in `new_indexes`.
-    fn renumber(&mut self, new_indexes: &[u32]) {
-        for (summary, _) in self.groups.iter_mut().flat_map(|group| &mut group.sums) {
-            *summary = new_indexes[*summary as usize];
+    /// Makes the sums refer to the joined summaries, which begin at `offset`. `new_indexes` has the place among them of each summary from
+    /// `first` on.
+    fn renumber(&mut self, first: usize, new_indexes: &[u32], offset: usize) {
+        for group in &mut self.groups {
+            for (summary, _) in group.sums.iter_mut().rev().take_while(|(summary, _)| *summary as usize >= first) {
+                *summary = offset as u32 + new_indexes[*summary as usize - first];
+            }
         }
     }
 }

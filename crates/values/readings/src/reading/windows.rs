@@ -3,6 +3,7 @@
 //!
 //! The result does not depend on how processes are grouped into series. So the rates of pods that start and stop add up correctly.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::RangeInclusive;
 
@@ -179,14 +180,37 @@ impl Spans {
     /// Computes the weights of the processes at the indices `members`, whose values are read as one sum per time bucket of `cell_ms`.
     fn bucket_weights(&self, members: &[usize], cell_ms: i64) -> TimeBucketWeights {
         let cell_of = |span: &Span| span.first_ms.div_euclid(cell_ms);
+        let split = |index: &usize| self.0[*index].chunk_by(|span, next| cell_of(span) == cell_of(next));
+        let mut portions = Vec::new();
+        // Most cohorts are one process, whose spans are in order already.
+        if let [only] = members {
+            portions.reserve(self.0[*only].len());
+            for spans in split(only) {
+                match spans {
+                    [span] => portions.push(Portion::of_span(cell_of(span), span, 1.0)),
+                    _ => portions.extend(Portion::of_cell(cell_of(&spans[0]), &[spans])),
+                }
+            }
+            return TimeBucketWeights { cell_ms, portions };
+        }
         let mut cells: BTreeMap<i64, Vec<&[Span]>> = BTreeMap::new();
-        for index in members {
-            for spans in self.0[*index].chunk_by(|span, next| cell_of(span) == cell_of(next)) {
-                cells.entry(cell_of(&spans[0])).or_default().push(spans);
+        for spans in members.iter().flat_map(split) {
+            cells.entry(cell_of(&spans[0])).or_default().push(spans);
+        }
+        portions.extend(cells.into_iter().flat_map(|(cell, spans)| Portion::of_cell(cell, &spans)));
+        TimeBucketWeights { cell_ms, portions }
+    }
+
+    /// Lists the times `(from, until]` that spans cover. Spans that follow each other without a gap are joined.
+    fn list_covered_times(&self) -> Vec<(i64, i64)> {
+        let mut times = Vec::<(i64, i64)>::new();
+        for span in self.iter() {
+            match times.last_mut() {
+                Some((from, until)) if (*from..=*until).contains(&span.from) => *until = span.until.max(*until),
+                _ => times.push((span.from, span.until)),
             }
         }
-        let portions = cells.into_iter().flat_map(|(cell, spans)| Portion::of_cell(cell, &spans)).collect();
-        TimeBucketWeights { cell_ms, portions }
+        times
     }
 }
 
@@ -205,6 +229,11 @@ struct Portion {
 }
 
 impl Portion {
+    /// Spreads a share of the value of the time bucket `cell` over the time of a span.
+    fn of_span(cell: i64, span: &Span, share: f64) -> Self {
+        Self { cell, from: span.from, until: span.until, divisor: span.measured_ms / share }
+    }
+
     /// Decides how to spread the value of the time bucket `cell` over time. `processes` lists, for each process, the periods in which it
     /// pushed profiles during that bucket. A period whose profiles make up 30% of the total gets 30% of the value.
     fn of_cell(cell: i64, processes: &[&[Span]]) -> Vec<Self> {
@@ -213,13 +242,7 @@ impl Portion {
             spans = processes.iter().map(|spans| Span::join(spans)).collect();
         }
         if spans.len() <= PORTIONS_MAX {
-            let portion = |(span, share): (&Span, f64)| Self {
-                cell,
-                from: span.from,
-                until: span.until,
-                divisor: span.measured_ms / share,
-            };
-            return shares(&spans).map(portion).collect();
+            return shares(&spans).map(|(span, share)| Self::of_span(cell, span, share)).collect();
         }
         let origin = spans[0].from;
         let from = origin + mean(&spans, |span| (span.from - origin) as f64).round() as i64;
@@ -231,6 +254,9 @@ impl Portion {
     /// `FIXED_ONE`.
     fn accrued(&self, value: f64, time_ms: i64) -> i128 {
         let elapsed = time_ms.clamp(self.from, self.until) - self.from;
+        if elapsed == 0 {
+            return 0;
+        }
         (value * elapsed as f64 / self.divisor * FIXED_ONE) as i128
     }
 }
@@ -244,11 +270,22 @@ pub struct TimeBucketWeights {
 }
 
 impl TimeBucketWeights {
-    fn portions_at(&self, time_ms: i64) -> impl Iterator<Item = &Portion> {
+    /// `cursor` remembers where the last search has ended.
+    fn portions_at(&self, time_ms: i64, cursor: &mut usize) -> &[Portion] {
         let cell = time_ms.div_euclid(self.cell_ms);
-        let first = self.portions.partition_point(|portion| portion.cell < cell);
-        self.portions[first..].iter().take_while(move |portion| portion.cell == cell)
+        let later = &self.portions[seek(&self.portions, cursor, |portion| portion.cell < cell)..];
+        &later[..later.iter().take_while(|portion| portion.cell == cell).count()]
     }
+}
+
+/// Like `partition_point`, but first tries the previous result and its successor, because values mostly arrive in order of time.
+fn seek<T>(sorted: &[T], cursor: &mut usize, is_before: impl Fn(&T) -> bool) -> usize {
+    let is_point = |at: &usize| {
+        let follows_earlier = *at == 0 || sorted.get(at - 1).is_some_and(&is_before);
+        follows_earlier && !sorted.get(*at).is_some_and(&is_before)
+    };
+    *cursor = [*cursor, *cursor + 1].into_iter().find(is_point).unwrap_or_else(|| sorted.partition_point(&is_before));
+    *cursor
 }
 
 /// The time windows over which a PromQL query computes rates, one for each evaluation time.
@@ -267,17 +304,17 @@ impl Windows {
     /// the profiles then reach to about the window's end. For example, five consecutive one-minute profiles give their full rate in a
     /// five-minute window, even if they are not aligned with it.
     fn new(ends: &[i64], window_ms: i64, spans: &Spans) -> Self {
-        let by_start = running_maxima(spans.iter().map(|span| (span.from, span.until)));
-        let by_push = running_maxima(spans.iter().map(|span| (span.last_ms, span.known_until)));
+        let by_start = running_maxima(spans.list_covered_times().into_iter());
+        let by_push = LazyCell::new(|| running_maxima(spans.iter().map(|span| (span.last_ms, span.known_until))));
         let start_of = |end: i64| {
             let start = end - window_ms;
             let begun = by_start.partition_point(|(from, _)| *from <= start);
-            let is_covered = by_start[..begun].last().is_some_and(|(_, until)| *until > start);
+            if by_start[..begun].last().is_some_and(|(_, until)| *until > start) {
+                return start;
+            }
             let reach = by_push[..by_push.partition_point(|(at, _)| *at <= end)].last();
             match (by_start.get(begun), reach) {
-                (Some((first, _)), Some((_, reach)))
-                    if !is_covered && reach - first >= window_ms - window_ms / JITTER_PARTS =>
-                {
+                (Some((first, _)), Some((_, reach))) if reach - first >= window_ms - window_ms / JITTER_PARTS => {
                     start.max((reach - window_ms).min(*first))
                 }
                 _ => start,
@@ -299,14 +336,9 @@ impl Windows {
         // One entry for each interval between two consecutive window boundaries in `edges`. It has the amount in the interval, and the
         // number of contributions to that amount.
         let mut sums = vec![(0_i128, 0_u64); self.edges.len()];
+        let mut cursors = [0; 2];
         for (weights, (time_ms, value)) in values {
-            for portion in weights.portions_at(time_ms) {
-                let first = self.edges.partition_point(|edge| *edge <= portion.from).max(1);
-                for edge in (first..self.edges.len()).take_while(|edge| self.edges[edge - 1] < portion.until) {
-                    let [before, after] = [edge - 1, edge].map(|edge| portion.accrued(value, self.edges[edge]));
-                    sums[edge] = (sums[edge].0.wrapping_add(after.wrapping_sub(before)), sums[edge].1 + 1);
-                }
-            }
+            self.spread(weights, (time_ms, value), &mut cursors, &mut sums);
         }
         let mut running = (0_i128, 0_u64);
         for sum in &mut sums {
@@ -317,6 +349,23 @@ impl Windows {
             (sums[end].1 > sums[start].1).then(|| (step, sums[end].0.wrapping_sub(sums[start].0) as f64 / FIXED_ONE))
         };
         self.windows.iter().filter_map(amount).collect()
+    }
+
+    /// Adds one value to the `sums` of the intervals between the edges. `cursors` belong to the portions and to the edges.
+    fn spread(
+        &self,
+        weights: &TimeBucketWeights,
+        (time_ms, value): TimedValue,
+        cursors: &mut [usize; 2],
+        sums: &mut [(i128, u64)],
+    ) {
+        for portion in weights.portions_at(time_ms, &mut cursors[0]) {
+            let first = seek(&self.edges, &mut cursors[1], |edge| *edge <= portion.from).max(1);
+            for edge in (first..self.edges.len()).take_while(|edge| self.edges[edge - 1] < portion.until) {
+                let [before, after] = [edge - 1, edge].map(|edge| portion.accrued(value, self.edges[edge]));
+                sums[edge] = (sums[edge].0.wrapping_add(after.wrapping_sub(before)), sums[edge].1 + 1);
+            }
+        }
     }
 }
 
