@@ -1,5 +1,6 @@
 //! Computes the self and total value of each function over time. Samples are first summed by time bucket and by node of the function tree.
-//! One pass over the affected nodes then turns each bucket's sums into per-function values, so no stack is walked per sample.
+//! One pass over the affected nodes then turns each bucket's sums into per-function values, so no stack is walked per sample. A
+//! query for a few functions needs no such pass (see `classes`).
 //!
 //! The data of a service is read a few time buckets at a time (see `slices`), so that memory stays bounded for any time range. Blocks also
 //! store precomputed sums, called rollups. A rollup can be used only if it fits completely in one bucket. So if the buckets are long enough
@@ -7,6 +8,7 @@
 
 mod slices;
 mod cells;
+mod classes;
 
 use std::sync::Arc;
 
@@ -20,6 +22,7 @@ use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
 use flamelake_symbols::SymbolSource;
 
 use self::cells::FunctionSeriesBuilder;
+use self::classes::{ClassSums, StackClasses};
 use self::slices::{Cell, Slice, Slices};
 use crate::call_site::CallSite;
 use crate::grid::TimeGrid;
@@ -53,13 +56,12 @@ pub(crate) async fn query_function_series(
     let mut charge = context.memory.reserve_nothing();
     let narrows = has_functions && context.cache.is_background();
     for partition in select_series(source, &filter).await? {
-        let symbols = match (narrows, has_functions) {
-            (true, _) => filtered_tree(source, &partition, &query.filter, true, context).await?,
-            (_, true) => {
-                with_trie(function_tree(source, &partition, &query.filter, true, context).await?, &context.cache)
-            }
-            (_, false) => function_tree(source, &partition, &query.filter, false, context).await?,
+        let symbols = match narrows {
+            true => filtered_tree(source, &partition, &query.filter, true, context).await?,
+            false => function_tree(source, &partition, &query.filter, has_functions, context).await?,
         };
+        let has_few = !narrows && StackClasses::can_hold(&kind.functions, &*symbols);
+        let symbols = if narrows || has_few { symbols } else { with_trie(symbols, &context.cache) };
         let mut tree = (!narrows).then(|| ResolvedTree::new(Arc::clone(&symbols), &query.filter, &mut cells));
         if tree.as_ref().is_some_and(|tree| tree.site.rejects_all()) {
             continue;
@@ -77,6 +79,11 @@ pub(crate) async fn query_function_series(
             groups,
             by_rollups,
         };
+        if let Some(tree) = tree.as_ref().filter(|_| has_few) {
+            let _tables = context.memory.reserve(StackClasses::estimate_bytes(&*symbols)).await;
+            tree.add_by_class(&reader, slices, &kind.functions, &mut cells, &mut charge, stats).await?;
+            continue;
+        }
         for slice in slices {
             let sums = reader.sum(&slice, stats).await?;
             if narrows {
@@ -118,6 +125,35 @@ impl ResolvedTree {
         Self { site, leaves: LeafMap::resolve(&*symbols, &filter.leaf_skips), symbols }
     }
 
+    /// Reads the values of a few functions, and adds them to `cells`.
+    async fn add_by_class(
+        &self,
+        reader: &SliceReader<'_>,
+        slices: Slices,
+        functions: &FunctionSelector,
+        cells: &mut FunctionSeriesBuilder<'_>,
+        charge: &mut MemoryReservation,
+        stats: &mut QueryStats,
+    ) -> Result<(), ProfileSourceError> {
+        let symbols = &*self.symbols;
+        let mut classes = StackClasses::new(symbols, &self.site, &self.leaves, functions);
+        for slice in slices {
+            let mut sums = vec![ClassSums::default(); slice.cells.len()];
+            let mut add =
+                |cell: usize, batch: &SampleBatch<'_>| classes.add_profiles(batch, reader.rows, &mut sums[cell], stats);
+            reader.read(&slice, &mut add).await?;
+            for (cell, sums) in slice.cells.iter().zip(sums) {
+                let total = classes
+                    .fold(&sums, |name, values| cells.add_function_values(*cell, name, values, symbols, functions));
+                cells.add_total(*cell, total);
+                cells.check_size()?;
+            }
+            charge.resize_to_bytes(cells.memory_bytes()).await;
+            yield_to_other_tasks().await;
+        }
+        Ok(())
+    }
+
     /// Turns the sums of a slice's stacks into values of functions, and adds them to `cells`.
     async fn add_slice(
         &self,
@@ -128,7 +164,7 @@ impl ResolvedTree {
         charge: &mut MemoryReservation,
     ) -> Result<(), ProfileSourceError> {
         let symbols = &*self.symbols;
-        let trie = symbols.trie().filter(|_| !functions.is_empty_name_set());
+        let trie = symbols.trie();
         let mut fold = trie.as_deref().map(SelfAndTotalCalculator::new);
         let mut since_pause = 0;
         for (cell, sums) in slice.cells.iter().zip(sums) {
@@ -196,6 +232,17 @@ impl SliceReader<'_> {
     /// `slice.cells`, in the same order. Each of these elements is one time bucket of one group of series.
     async fn sum(&self, slice: &Slice, stats: &mut QueryStats) -> Result<Vec<StackSums>, ProfileSourceError> {
         let mut sums: Vec<StackSums> = slice.cells.iter().map(|_| StackSums::new(self.stack_count)).collect();
+        let mut add = |cell: usize, batch: &SampleBatch<'_>| sums[cell].add_profiles(batch, self.rows, true, stats);
+        self.read(slice, &mut add).await?;
+        Ok(sums)
+    }
+
+    /// Passes the samples of a slice to `add`, with the position of their cell. `add` returns false if a stack id is out of range.
+    async fn read(
+        &self,
+        slice: &Slice,
+        add: &mut (dyn for<'b, 'r> FnMut(usize, &'b SampleBatch<'r>) -> bool + Send),
+    ) -> Result<(), ProfileSourceError> {
         let mut in_range = true;
         let wanted = |series: &&u32| self.groups.get(**series).is_some_and(|group| slice.has_group(group));
         let series: Vec<u32> = self.partition.series.iter().filter(wanted).copied().collect();
@@ -203,12 +250,12 @@ impl SliceReader<'_> {
             let Some(group) = self.groups.get(batch.series) else { return };
             for (bucket, profiles) in self.grid.split_by_bucket(batch.profiles) {
                 let Some(cell) = slice.find(Cell { bucket, group }) else { continue };
-                in_range &= sums[cell].add_profiles(&SampleBatch { profiles, ..batch }, self.rows, true, stats);
+                in_range &= add(cell, &SampleBatch { profiles, ..batch });
             }
         };
         let (from, to) = slice.time_bounds(self.grid);
         let columns = (!self.by_rollups).then(|| self.rows.columns());
         read_samples(self.source, self.partition.part, &series, self.filter, from..=to, columns, &mut sink).await?;
-        if in_range { Ok(sums) } else { Err(unknown_stack_error(self.source)) }
+        if in_range { Ok(()) } else { Err(unknown_stack_error(self.source)) }
     }
 }

@@ -94,18 +94,29 @@ impl<'a> FunctionSeriesBuilder<'a> {
     /// one time bucket and one combination of `group_by` label values.
     pub(super) fn add_functions(
         &mut self,
-        Cell { bucket, group }: Cell,
+        cell: Cell,
         by_name_id: &SelfAndTotalByNameId<'_>,
         symbols: &dyn SymbolSource,
         wanted: &FunctionSelector,
     ) {
         for &name in by_name_id.function_name_ids() {
-            let function = self.function(name, symbols, wanted);
-            let SelfAndTotal { self_value: own, total } = by_name_id.self_and_total_of(name);
-            if function != UNWANTED && (own, total) != (0, 0) {
-                self.points.entry((group, function)).or_default().push((bucket, (own, total)));
-                self.count += 1;
-            }
+            self.add_function_values(cell, name, by_name_id.self_and_total_of(name), symbols, wanted);
+        }
+    }
+
+    /// Records the values of the function with the id `name`, if it is selected.
+    pub(super) fn add_function_values(
+        &mut self,
+        Cell { bucket, group }: Cell,
+        name: u32,
+        SelfAndTotal { self_value: own, total }: SelfAndTotal,
+        symbols: &dyn SymbolSource,
+        wanted: &FunctionSelector,
+    ) {
+        let function = self.function(name, symbols, wanted);
+        if function != UNWANTED && (own, total) != (0, 0) {
+            self.points.entry((group, function)).or_default().push((bucket, (own, total)));
+            self.count += 1;
         }
     }
 

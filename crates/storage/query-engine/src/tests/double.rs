@@ -1,5 +1,6 @@
 //! An in-memory source that is built from profiles written as text. It is the reference for how heads and blocks must behave.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -13,6 +14,11 @@ use flamelake_symbols::{
 };
 
 use crate::{PartitionInfo, ProfileSource, ProfileSourceError};
+
+thread_local! {
+    /// How often this test has looked up the function node of a stack.
+    pub(super) static STACK_LOOKUPS: Cell<usize> = const { Cell::new(0) };
+}
 
 /// One sample. Its stack is root first, and each location lists its functions outermost first, joined by `+`.
 #[derive(Clone, Debug)]
@@ -123,6 +129,7 @@ impl SymbolSource for Symbols {
         self.stacks[stack as usize].1
     }
     fn function_node(&self, stack: u32) -> u32 {
+        STACK_LOOKUPS.set(STACK_LOOKUPS.get() + 1);
         self.stacks[stack as usize].2
     }
     fn function_node_count(&self) -> u32 {
@@ -185,6 +192,19 @@ impl MemorySource {
             services.entry(profile.labels.value_or_empty(label_name::SERVICE_NAME)).or_default().push(profile);
         }
         let partitions = services.into_iter().zip(0..).map(|((service, list), part)| partition(part, service, &list));
+        Self { partitions: partitions.collect() }
+    }
+
+    /// Builds one partition per series, as the compactor does with a very large service.
+    pub(super) fn with_partition_per_series(profiles: &[TestProfile]) -> Self {
+        let mut series: BTreeMap<&Labels, Vec<&TestProfile>> = BTreeMap::new();
+        for profile in profiles {
+            series.entry(&profile.labels).or_default().push(profile);
+        }
+        let partitions = series
+            .into_iter()
+            .zip(0..)
+            .map(|((labels, list), part)| partition(part, labels.value_or_empty(label_name::SERVICE_NAME), &list));
         Self { partitions: partitions.collect() }
     }
 }

@@ -111,6 +111,37 @@ fn functions_are_chosen_by_name_and_totals_count_all() {
 }
 
 #[test]
+fn a_chart_of_one_function_looks_up_each_stack_once() {
+    let stacks = [("main;f;g", 1), ("main;f", 2), ("main;h", 4)];
+    let fleet: Vec<_> = (0..100).map(|at| profile(at, i64::from(at), labels("a", CPU, &[]), &stacks)).collect();
+    let mut query = question(0, 99, 1, &[]);
+    query.kind.functions = FunctionSelector::Names(["f".to_owned()].into());
+    let before = double::STACK_LOOKUPS.get();
+    let result = block_on(execute_query(&MemorySource::new(&fleet), &Query::from(query))).unwrap().result;
+    assert_eq!(double::STACK_LOOKUPS.get() - before, stacks.len());
+    let points = FunctionSeriesResult::try_from(result).unwrap().functions.remove(0).points;
+    assert!(points.len() == 100 && points.iter().all(|point| (point.self_value, point.total) == (2, 3)));
+}
+
+#[test]
+fn any_number_of_functions_can_be_selected() {
+    let names: Vec<_> = (0..70).map(|at| format!("f{at:02}")).collect();
+    let stacks: Vec<_> = (1..=names.len()).map(|depth| names[..depth].join(";")).collect();
+    let samples: Vec<_> = stacks.iter().map(|stack| (stack.as_str(), 1)).collect();
+    let fleet = [profile(1, 100, labels("a", CPU, &[("pod", "p")]), &samples)];
+    for count in [63, 64, 65] {
+        let regex = FunctionRegex::new(&names[..count].join("|")).unwrap();
+        for functions in
+            [FunctionSelector::Regex(regex), FunctionSelector::Names(names[..count].iter().cloned().collect())]
+        {
+            let mut query = question(100, 100, 50, &["pod"]);
+            query.kind.functions = functions;
+            assert_eq!(lines(&answer(&fleet, query.clone())), brute_force(&fleet, &query), "{count}");
+        }
+    }
+}
+
+#[test]
 fn filters_restrict_functions_and_totals() {
     let mut fleet = fleet();
     fleet[0].samples[0].span = 42;
