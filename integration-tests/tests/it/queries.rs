@@ -6,6 +6,7 @@ mod cluster;
 mod cluster_tenants;
 mod cluster_top_k;
 mod functions;
+mod heatmaps;
 mod hourly_sums;
 mod ids_and_ranges;
 mod last_hour;

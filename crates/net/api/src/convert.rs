@@ -3,6 +3,7 @@
 mod answer;
 mod flamegraph;
 mod heatmap;
+mod heatmap_cells;
 mod function_series;
 mod table;
 mod function_index;

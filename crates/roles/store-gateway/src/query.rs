@@ -19,7 +19,9 @@ use futures::future::try_join_all;
 use tokio::task::JoinSet;
 use tracing::{Instrument, warn};
 
-use crate::answer_cache::{AnswerCache, Subquery, cache_block_outline, choose_subqueries};
+use crate::answer_cache::{
+    AnswerCache, Subquery, are_blocks_known, cache_block_outline, choose_subqueries, mark_subqueries_as_seen,
+};
 use crate::block_cache::CacheTier;
 use crate::error::StoreGatewayError;
 use crate::shared::GatewayState;
@@ -100,6 +102,7 @@ async fn read_with_cache(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAnsw
     if read.tier == CacheTier::Background || read.query.filter.copies.is_some() {
         return Box::pin(read_concurrently(read, blocks)).await;
     }
+    let were_known = are_blocks_known(&read.context.cache, blocks);
     let subqueries = choose_subqueries(&read.context.cache, &read.names, blocks, &read.query).await?;
     let is_in_subquery =
         |block: &Ulid| subqueries.iter().any(|subquery| subquery.blocks().binary_search(block).is_ok());
@@ -107,6 +110,9 @@ async fn read_with_cache(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAnsw
     let of_subqueries =
         try_join_all(subqueries.iter().map(|subquery| answer_subquery(read, subquery)).collect::<Vec<_>>());
     let (answers, mut total) = futures::try_join!(of_subqueries, Box::pin(read_concurrently(read, &others)))?;
+    if !were_known {
+        mark_subqueries_as_seen(&read.context.cache, &read.names, blocks, &read.query).await?;
+    }
     for parts in answers {
         total = total.add(parts).await?;
     }
@@ -132,7 +138,7 @@ async fn answer_subquery(read: &BlockRead, subquery: &Subquery) -> Result<Partia
 /// queries. Otherwise it reads each block.
 async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<MergedAnswer, StatusError> {
     let BlockRead { shared, query, .. } = read;
-    let Some(builder) = shared.answers.plan_sum(subquery, query).map(Arc::new) else {
+    let Some(builder) = shared.answers.plan_sum(&read.context.cache, subquery, query).map(Arc::new) else {
         return read_concurrently(read, subquery.blocks()).await;
     };
     let mut total = MergedAnswer::new(query, &read.context.memory);
@@ -434,7 +440,9 @@ async fn execute_partitions(
         while !rest.is_empty() {
             let step = samples.leading_partitions_that_fit(&reader, rest, ahead_bytes_max).boxed().await?;
             let _ahead = samples.prefetch_samples(&reader, step).boxed().await?;
-            let some = PartitionSubsetView::new(&reader, step);
+            samples.decode_into_cache(&reader, step).boxed().await?;
+            let together = plan.list_partitions_to_run(&reader, &query, step);
+            let some = plan.view(&reader, &together);
             let source = SymbolisedProfileSource::new(&some, &read.names, &read.context.cache);
             match &read.sum {
                 None => {

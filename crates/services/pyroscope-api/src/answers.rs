@@ -11,12 +11,11 @@ use flamelake_call_tree::top_k::{HeaviestCallTreeNodes, HeaviestFlameGraphNodes,
 use flamelake_call_tree::tree::{Tree, TreeView};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileType, StatusError, TimeRange, label_name};
-use flamelake_query_frontend::budget::ChargedTree;
+use flamelake_query_frontend::budget::{ChargedTree, hold_until_sent};
 use flamelake_query_frontend::check::{CheckedTree, Checker, HeatmapInput, SeriesInput, StacktracesInput};
 use flamelake_query_frontend::request::Request;
 use flamelake_query_frontend::service::WeightedSelections;
 use flamelake_query_frontend::tenants::TENANTS_AT_ONCE;
-use flamelake_query_model::heatmap::HeatmapDotGroup;
 use flamelake_query_model::query::{Query, Selection, kind};
 use flamelake_rpc::large_answers::run_blocking;
 use futures::future::try_join_all;
@@ -202,7 +201,12 @@ impl PyroscopeApi {
         let request = &request.narrow_to_all(&[&input.label_selector]);
         let checked = self.frontend.check(request, input.start, |checker| checker.series(input)).await?;
         let Some(checked) = checked else { return Ok(Default::default()) };
-        let merged = self.frontend.execute(request, Query::from(checked.query.clone())).await?;
+        let merged: Vec<_> = self.frontend.execute(request, Query::from(checked.query.clone())).await?;
+        let bytes = series::estimate_exemplar_bytes(&merged, &checked);
+        if bytes > 0 {
+            let reserve = |request: Request| async move { Ok(request.memory.reserve(bytes).await) };
+            hold_until_sent(self.frontend.in_budget(request, reserve).await?);
+        }
         run_blocking(move || series::render(merged, &checked)).await
     }
 
@@ -215,8 +219,11 @@ impl PyroscopeApi {
         let request = &request.narrow_to_all(&[&input.label_selector]).for_single_profiles();
         let checked = self.frontend.check(request, input.start, |checker| checker.heatmap(input)).await?;
         let Some(checked) = checked else { return Ok(Default::default()) };
-        let groups: Vec<HeatmapDotGroup> = self.frontend.execute(request, Query::from(checked.query.clone())).await?;
-        run_blocking(move || heatmap::render(&groups, &checked)).await?
+        let query = &checked.query;
+        let count =
+            |request| Box::pin(async move { heatmap::count_dots(&self.frontend, &request, query.clone()).await });
+        let counts = self.frontend.in_budget(request, count).await?;
+        run_blocking(move || heatmap::render(&counts, &checked)).await?
     }
 
     /// Returns the times of the first and the last profile within the retention, or `None` if there are no such profiles.

@@ -25,9 +25,9 @@ pub(crate) fn check_points(count: usize) -> Result<(), ProfileSourceError> {
     Ok(process_bounds().check_time_series_point_count(count)?)
 }
 
-/// Fails if a result tracks more profiles as possible exemplars (example profiles for a point) than [`ResultSizeLimits::exemplars`] allows.
-pub(crate) fn check_exemplar_candidates(count: usize) -> Result<(), ProfileSourceError> {
-    Ok(process_bounds().check_exemplar_candidate_count(count)?)
+/// Fails if more points have an exemplar than [`ResultSizeLimits::exemplars`] allows.
+pub(crate) fn check_exemplars(count: usize) -> Result<(), ProfileSourceError> {
+    Ok(process_bounds().check_exemplar_count(count)?)
 }
 
 /// Fails if a result has more per-function points than [`ResultSizeLimits::function_points`] allows.

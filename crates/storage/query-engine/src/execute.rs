@@ -11,8 +11,8 @@ use crate::id_filter::IdFilteredSource;
 use crate::process_filter::ProcessFilteredSource;
 use crate::select::SeriesFilter;
 use crate::{
-    ProfileSource, ProfileSourceError, QueryContext, coverage, function_series, functions, heatmap, labels, pprof,
-    row_list, table, time_series, tree,
+    ProfileSource, ProfileSourceError, QueryContext, coverage, function_series, functions, heatmap, heatmap_cells,
+    labels, pprof, row_list, table, time_series, tree,
 };
 
 /// Runs a query on one block, or on the rows in an ingester's memory. Dropping the future cancels the query the next time that it yields or
@@ -52,6 +52,9 @@ pub async fn execute_query_in_context(
             time_series::query_time_series(source, query, kind, context, &mut stats).await?.into()
         }
         Kind::Heatmap(kind) => heatmap::query_heatmap(source, query, kind, &mut stats).await?.into(),
+        Kind::HeatmapCells(kind) => {
+            heatmap_cells::query_heatmap_cells(source, query, kind, &context.memory, &mut stats).await?.into()
+        }
         Kind::Coverage(kind) => {
             coverage::query_coverage(source, query, kind, &context.memory, &mut stats).await?.into()
         }

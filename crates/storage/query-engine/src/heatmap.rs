@@ -1,5 +1,5 @@
-//! Answers heatmap queries. Each profile or span becomes a dot, which is a time and a value, and the dots are grouped by label values. The
-//! querier later sorts the dots into the heatmap's cells, because the range of the values is known only after all results are merged.
+//! Lists single profiles or spans, such as those of one trace. Each becomes a dot, which is a time and a value, and the dots are grouped by
+//! label values.
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -137,11 +137,6 @@ fn summaries(
     Ok(sets)
 }
 
-/// Returns the labels that have the same value in both sets.
-pub(crate) fn common_labels(left: &Labels, right: &Labels) -> Labels {
-    pairs(left.iter().filter(|label| right.get(&label.name) == Some(&*label.value)))
-}
-
 /// Whether a label is internal, so that label queries hide it. One internal label names the ingestion sampling rule that kept a profile.
 /// Others mark special profiles, such as those without samples.
 fn is_annotation(name: &str) -> bool {
@@ -158,13 +153,4 @@ pub(crate) fn sampling_annotation(labels: &Labels) -> Option<Label> {
 /// Returns a copy of `labels` without the internal annotation labels.
 pub(crate) fn without_annotations(labels: &Labels) -> Labels {
     labels.filtered(|label| !is_annotation(&label.name))
-}
-
-/// Returns a copy of `labels` without the labels that are listed in `names`.
-pub(crate) fn without_names(labels: &Labels, names: &[String]) -> Labels {
-    pairs(labels.iter().filter(|label| !names.iter().any(|name| **name == *label.name)))
-}
-
-fn pairs<'a>(labels: impl Iterator<Item = &'a Label>) -> Labels {
-    Labels::from_pairs(labels.map(|label| (&label.name, &label.value)))
 }

@@ -13,6 +13,7 @@ mod cache_keys;
 mod context;
 mod block_source;
 mod block_plan;
+mod id_search;
 mod execute;
 mod select;
 mod groups;
@@ -33,25 +34,28 @@ mod service_sum;
 mod shown_stacks;
 mod pprof;
 mod grid;
+mod service_series;
+mod whole_profiles;
 mod time_series;
 mod coverage;
 mod function_series;
 mod functions;
 mod heatmap;
+mod heatmap_cells;
 mod row_list;
-mod merge;
 mod bounds;
 
 pub use block_plan::{BlockReadPlan, PartitionSubsetView, PrefetchedData, query_needs_symbols};
 pub use cache_keys::BlocksKey;
 pub use context::QueryContext;
 pub use execute::{execute_query, execute_query_in_context};
-pub use merge::PartialAnswerMerger;
+pub use flamelake_query_model::merge::QueryResultMerger as PartialAnswerMerger;
 pub use partition_sum::partitions_with_cached_call_trees;
 pub use result_cache::{
     CacheKey, CacheLookupCounts, CacheableQueryResult, Keyed, QueryCacheHandle, SharedQueryResultCache,
 };
 pub use service_sum::{BuiltServiceSum, ServiceSum, ServiceSumBuilder};
+pub use shown_functions::query_needs_location_trees;
 pub use source::{
     BlockReader, PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError, for_each_function,
 };

@@ -6,6 +6,7 @@ mod exports;
 mod coverage;
 mod function_index;
 mod function_series;
+mod whole_profiles;
 mod stack_filter;
 
 use flamelake_call_tree::tree::Tree;
@@ -144,7 +145,7 @@ fn pprof_meaning(bytes: &[u8]) -> Vec<String> {
 fn pprof(filter: SampleFilter, go_pgo: Option<GoPgoOptions>) -> Vec<String> {
     let query = Query::new(selection("{}", 0, 1000), kind::Pprof { go_pgo, shown: None }).with_filter(filter);
     match ask(&fleet(), &query).result {
-        PartialResult::Pprof(bytes) => pprof_meaning(&bytes),
+        PartialResult::Pprof(profile) => pprof_meaning(&profile.encode()),
         other => panic!("unexpected result, expected pprof: {other:?}"),
     }
 }
@@ -335,7 +336,7 @@ fn exemplars_sum_a_profile_over_its_series() {
         profile(2, 90, labels("a", CPU, &[("pod", "p"), ("core", "1")]), &[("main", 10)]),
     ];
     let series = series(&fleet, series_query(100, 100, 50, &["pod"]));
-    let exemplar = series[0].points[0].best_exemplar().unwrap();
+    let exemplar = series[0].points[0].exemplar.as_ref().unwrap();
     assert_eq!((exemplar.value, exemplar.profile_id, exemplar.timestamp), (11, id(1), TimestampMs(100)));
     assert_eq!(
         exemplar.labels,
@@ -361,7 +362,7 @@ fn the_sampling_rule_is_returned_as_an_annotation_and_not_as_a_label() {
     };
     assert_eq!(noted(0), [""; 0]);
     assert_eq!(noted(1), ["pyroscope.ingest.sampled=half", "pyroscope.ingest.sampled=tenth"]);
-    assert_eq!(series[0].points[1].best_exemplar().unwrap().labels, labels("a", CPU, &[]));
+    assert_eq!(series[0].points[1].exemplar.as_ref().unwrap().labels, labels("a", CPU, &[]));
     let names = Query::new(untyped("{}", 0, 1000), kind::LabelNames);
     assert_eq!(strings(ask(&fleet, &names)), ["__name__", "__profile_type__", "pod", "service_name"]);
     let name = label_name::SAMPLING_RULE_LABEL.to_owned();
@@ -378,7 +379,7 @@ fn of_equal_exemplars_the_smallest_id_wins() {
     for order in [[3, 4], [4, 3]] {
         let fleet = order.map(|number| profile(number, 100, labels("a", CPU, &[]), &[("main", 5)]));
         let series = series(&fleet, series_query(100, 100, 50, &[]));
-        assert_eq!(series[0].points[0].best_exemplar().unwrap().profile_id, id(3));
+        assert_eq!(series[0].points[0].exemplar.as_ref().unwrap().profile_id, id(3));
     }
 }
 
@@ -583,7 +584,7 @@ fn any_query() -> impl Strategy<Value = Query> {
 fn meaning(answer: &PartialAnswer) -> String {
     match &answer.result {
         PartialResult::Sums(_) => folded(answer).join("\n"),
-        PartialResult::Pprof(bytes) => pprof_meaning(bytes).join("\n"),
+        PartialResult::Pprof(profile) => pprof_meaning(&profile.clone().encode()).join("\n"),
         // Leave out types and times, which depend on the partitions that contain a function.
         PartialResult::Functions(index) => {
             let places =

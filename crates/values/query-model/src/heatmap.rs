@@ -1,14 +1,13 @@
-//! Heatmaps: the query, its partial results, and how they are merged. A *dot* is one profile or span, with its time and value.
+//! Lists of dots, and how they are merged. A *dot* is one profile or span, with its time and value. If several partial results contribute
+//! to a dot, their values are summed.
 //!
-//! The value axis of a heatmap runs from the smallest to the largest dot value, which are not known until all partial results are merged.
-//! Partial results therefore carry individual dots, and only the querier sorts them into cells. If several partial results contribute to a
-//! dot, their values are summed.
+//! A list suits a few dots, such as those of one trace. A heatmap [counts](crate::heatmap_cells) its dots instead.
 
 use std::collections::BTreeMap;
 
 use flamelake_model::{Labels, ProfileId, TimestampNs};
 
-/// Maximum number of dots (individual profiles or spans) in one heatmap result.
+/// Maximum number of dots (individual profiles or spans) in one list.
 pub const HEATMAP_DOTS_MAX: usize = 1_000_000;
 
 /// Whether each dot of a heatmap represents a profile or a span.
@@ -16,7 +15,7 @@ pub const HEATMAP_DOTS_MAX: usize = 1_000_000;
 pub enum HeatmapDotKind {
     /// Each dot of the heatmap shows the total of one profile.
     Profile,
-    /// A dot is the sum of one span's samples within one profile. It is placed at the time of that profile.
+    /// A dot is the sum of one span's samples in the profiles that were taken at one time. It is placed at that time.
     Span,
 }
 
@@ -81,7 +80,7 @@ pub(crate) fn count_dots(parts: &[HeatmapDotGroup]) -> usize {
 }
 
 /// Sorts dots by key and sums those with equal keys.
-fn sum_by_key(mut dots: Vec<HeatmapDot>) -> Vec<HeatmapDot> {
+pub(crate) fn sum_by_key(mut dots: Vec<HeatmapDot>) -> Vec<HeatmapDot> {
     // The dots of each partial result are already sorted, and the stable sort is fast on a concatenation of sorted lists.
     dots.sort_by_key(|dot| dot.key);
     dots.dedup_by(|piece, dot| {

@@ -14,4 +14,5 @@ pub mod coverage;
 pub mod function_series;
 pub mod function_index;
 pub mod heatmap;
+pub mod heatmap_cells;
 pub mod copies;

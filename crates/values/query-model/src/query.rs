@@ -21,7 +21,7 @@ pub use crate::function_series::{
 use crate::result_limits::ResultSizeLimits;
 pub use crate::selection::{SampleFilter, Selection};
 use crate::stack_filter::StackFilter;
-pub use crate::time_series::{ExemplarCandidate, ExemplarKind, PartialTimeSeries, PartialTimeSeriesPoint};
+pub use crate::time_series::{Exemplar, ExemplarKind, PartialTimeSeries, PartialTimeSeriesPoint};
 
 /// A validated query. Code that works with one kind only names that kind as `K`.
 #[derive(Clone, Debug, Hash)]
@@ -38,8 +38,10 @@ pub struct Query<K = Kind> {
 pub type TimeSeriesQuery = Query<kind::TimeSeries>;
 /// A query for the values of functions over time.
 pub type FunctionSeriesQuery = Query<kind::FunctionSeries>;
-/// A query for a heatmap.
+/// A query for single profiles or spans.
 pub type HeatmapQuery = Query<kind::Heatmap>;
+/// A query for the cells of a heatmap.
+pub type HeatmapCellsQuery = Query<kind::HeatmapCells>;
 
 impl<K: QueryKind> From<Query<K>> for Query {
     fn from(Query { selection, filter, kind }: Query<K>) -> Self {
@@ -77,7 +79,7 @@ impl Query {
         let range = cut(self.selection.range)?;
         let mut query = self.clone();
         match self.kind {
-            Kind::TimeSeries(_) | Kind::Heatmap(_) | Kind::FunctionSeries(_) => {
+            Kind::TimeSeries(_) | Kind::Heatmap(_) | Kind::HeatmapCells(_) | Kind::FunctionSeries(_) => {
                 query.filter.within = Some(cut(self.filter.within.unwrap_or(TimeRange::since(oldest)))?);
             }
             Kind::LabelNames(_)
@@ -98,6 +100,13 @@ impl Query {
     /// Returns `None` if the answer is not worth caching.
     pub fn to_cache_key(&self, blocks: CachedBlocks) -> Option<Self> {
         self.kind.to_cache_key(&self.selection, &self.filter, blocks)
+    }
+
+    /// Whether one call of the engine must get all partitions that a service has in a block. The compactor divides a large service by
+    /// series, so the rows of one profile can be in several partitions.
+    pub fn needs_whole_services(&self) -> bool {
+        let has_exemplars = matches!(&self.kind, Kind::TimeSeries(series) if series.exemplars != ExemplarKind::None);
+        has_exemplars || matches!(self.kind, Kind::HeatmapCells(_))
     }
 
     /// Returns the result for no rows.

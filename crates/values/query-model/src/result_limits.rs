@@ -17,15 +17,6 @@ const POINTS_MAX: usize = 5_000_000;
 /// on. The largest allowed result then takes about a seventh of that memory.
 const MEMORY_BYTES_PER_ITEM: u64 = 512;
 
-/// Adding an encoded pprof profile to a sum needs this many times its encoded size in memory. That covers the parsed message and the growth
-/// of the sum.
-const PPROF_MERGE_MEMORY_PER_ENCODED_BYTE: usize = 6;
-
-/// Estimates the bytes of memory that are needed to add an encoded pprof profile to a sum.
-pub fn estimate_pprof_merge_bytes(encoded_profile_bytes: usize) -> usize {
-    encoded_profile_bytes * PPROF_MERGE_MEMORY_PER_ENCODED_BYTE
-}
-
 /// The maximum number of items of each kind in one result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ResultSizeLimits {
@@ -33,10 +24,9 @@ pub struct ResultSizeLimits {
     pub labels: usize,
     /// Maximum number of points in time series.
     pub points: usize,
-    /// Maximum number of profiles from which the exemplars of time series are chosen. The limit is needed because all these candidates are
-    /// sent to the querier.
+    /// Maximum number of points that have an exemplar.
     pub exemplars: usize,
-    /// Maximum number of dots (individual profiles or spans) in a heatmap.
+    /// Maximum number of dots (individual profiles or spans) in a list, and of cells in a heatmap.
     pub dots: usize,
     /// Maximum number of points in the time series of functions.
     pub function_points: usize,
@@ -76,18 +66,17 @@ impl ResultSizeLimits {
         check(count, self.points, || self.too_many_points())
     }
 
-    /// Fails with `resource_exhausted` if `count` exceeds [`exemplars`](Self::exemplars), the limit on profiles from which exemplars are
-    /// chosen.
-    pub fn check_exemplar_candidate_count(&self, count: usize) -> Result<(), StatusError> {
+    /// Fails with `resource_exhausted` if `count` exceeds [`exemplars`](Self::exemplars), the limit on points with an exemplar.
+    pub fn check_exemplar_count(&self, count: usize) -> Result<(), StatusError> {
         check(count, self.exemplars, || self.too_many_points())
     }
 
-    /// Returns the part of the error message that names two limits: on points, and on the profiles from which exemplars are chosen. A
-    /// result may exceed both, and the error must not depend on which was hit first, so they share one message.
+    /// Returns the part of the error message that names two limits: on points, and on exemplars. A result may exceed both, and the error
+    /// must not depend on which was hit first, so they share one message.
     fn too_many_points(&self) -> String {
         let Self { points, exemplars, .. } = self;
         format!(
-            "{points} points or {exemplars} profiles to choose exemplars from: use a larger step, a shorter range or fewer group-by labels, \
+            "{points} points or {exemplars} exemplars: use a larger step, a shorter range or fewer group-by labels, \
              or turn exemplars off"
         )
     }
@@ -108,6 +97,20 @@ impl ResultSizeLimits {
         check(count, self.dots, || {
             format!("{} heatmap dots (profiles or spans): add matchers or shorten the range", self.dots)
         })
+    }
+
+    /// Fails with `resource_exhausted` if a heatmap has more cells than [`dots`](Self::dots), or its spans have more times than
+    /// [`points`](Self::points).
+    pub(crate) fn check_heatmap_size(&self, cells: usize, times: usize) -> Result<(), StatusError> {
+        let Self { dots, points, .. } = *self;
+        let advice = || {
+            format!(
+                "{dots} heatmap cells or {points} profiles with spans: use a larger step, a shorter range, fewer group-by labels or more \
+                 matchers"
+            )
+        };
+        check(cells, dots, advice)?;
+        check(times, points, advice)
     }
 
     /// Fails with `resource_exhausted` if `count` exceeds [`function_points`](Self::function_points), the limit on points in the time

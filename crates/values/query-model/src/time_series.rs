@@ -1,7 +1,7 @@
 //! Time series queries, which sum profiles per time bucket. This module defines the query and its partial results, and merges those
 //! results.
 
-use std::cmp::Ordering;
+use std::cmp::{Ordering, Reverse};
 
 use flamelake_model::{Label, Labels, ProfileId, TimestampMs};
 
@@ -17,10 +17,10 @@ pub enum ExemplarKind {
     Individual,
 }
 
-/// A profile that may become the exemplar of a point in a time series. The profile with the highest value is chosen. When partial results
-/// are merged, the values of candidates with the same profile id are summed.
+/// The profile that stands for a point of a time series. All rows that a profile has in one service are read together, so its value is
+/// complete in every partial result.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ExemplarCandidate {
+pub struct Exemplar {
     /// When the profile was taken.
     pub timestamp: TimestampMs,
     /// The profile's id.
@@ -41,9 +41,8 @@ pub struct PartialTimeSeriesPoint {
     pub sum: i64,
     /// The number of profiles in the sum. A query with the aggregation `AVERAGE` divides the sum by it.
     pub profiles: u64,
-    /// All profiles that may become the point's exemplar, sorted by profile id. Empty unless the query requests exemplars. The
-    /// highest-value profile can be chosen only after all partial results are merged.
-    pub exemplars: Vec<ExemplarCandidate>,
+    /// The profile with the highest value. `None` unless the query requests exemplars.
+    pub exemplar: Option<Box<Exemplar>>,
     /// Annotations that the server added when these profiles were pushed, sorted and distinct. Only the first
     /// [`ANNOTATIONS_MAX`](Self::ANNOTATIONS_MAX) are kept.
     pub annotations: Vec<Label>,
@@ -53,10 +52,11 @@ impl PartialTimeSeriesPoint {
     /// Maximum number of annotations per point. Keeping the first in sort order makes the result independent of the order of merges.
     pub const ANNOTATIONS_MAX: usize = 64;
 
-    /// Returns the point's exemplar: the profile with the highest value. In a tie the smallest id wins, so that the choice does not depend
-    /// on how the data is stored.
-    pub fn best_exemplar(&self) -> Option<&ExemplarCandidate> {
-        self.exemplars.iter().min_by_key(|exemplar| (std::cmp::Reverse(exemplar.value), exemplar.profile_id))
+    /// Makes a profile the point's exemplar if it ranks before the present one.
+    pub fn offer_exemplar(&mut self, exemplar: Box<Exemplar>) {
+        if self.exemplar.as_ref().is_none_or(|known| exemplar.rank() < known.rank()) {
+            self.exemplar = Some(exemplar);
+        }
     }
 }
 
@@ -113,16 +113,9 @@ fn sorted_parts(part: Vec<PartialTimeSeries>) -> Vec<Vec<PartialTimeSeries>> {
 fn merge_point(into: &mut PartialTimeSeriesPoint, point: PartialTimeSeriesPoint) {
     into.sum = into.sum.wrapping_add(point.sum);
     into.profiles += point.profiles;
-    into.exemplars.extend(point.exemplars);
-    // Both lists are sorted, and the stable sort merges such runs cheaply.
-    into.exemplars.sort_by_key(|exemplar| exemplar.profile_id);
-    into.exemplars.dedup_by(|piece, exemplar| {
-        let same = piece.profile_id == exemplar.profile_id;
-        if same {
-            exemplar.add(piece);
-        }
-        same
-    });
+    if let Some(exemplar) = point.exemplar {
+        into.offer_exemplar(exemplar);
+    }
     merge_annotations(&mut into.annotations, point.annotations);
 }
 
@@ -135,15 +128,11 @@ fn merge_annotations(into: &mut Vec<Label>, more: Vec<Label>) {
     }
 }
 
-impl ExemplarCandidate {
-    /// Merges in the same profile's candidate from another partial result. It sums the values, and keeps the earlier timestamp and the
-    /// labels that both have.
-    fn add(&mut self, piece: &Self) {
-        self.timestamp = self.timestamp.min(piece.timestamp);
-        self.value = self.value.wrapping_add(piece.value);
-        if self.labels != piece.labels {
-            self.labels = self.labels.intersection(&piece.labels);
-        }
+impl Exemplar {
+    /// The highest value comes first, and then the smallest id. No two exemplars tie, so the choice does not depend on how the data is
+    /// stored.
+    pub fn rank(&self) -> impl Ord {
+        (Reverse(self.value), self.profile_id, self.timestamp, &self.labels)
     }
 }
 
@@ -152,9 +141,9 @@ pub fn count_points(parts: &[PartialTimeSeries]) -> usize {
     parts.iter().map(|series| series.points.len()).sum()
 }
 
-/// Number of exemplar candidates in a result.
+/// Number of exemplars in a result.
 pub(crate) fn count_exemplars(parts: &[PartialTimeSeries]) -> usize {
-    parts.iter().flat_map(|series| &series.points).map(|point| point.exemplars.len()).sum()
+    parts.iter().flat_map(|series| &series.points).filter(|point| point.exemplar.is_some()).count()
 }
 
 #[cfg(test)]
@@ -168,12 +157,12 @@ mod tests {
             timestamp: TimestampMs(*at),
             sum: *sum,
             profiles: 1,
-            exemplars: vec![ExemplarCandidate {
+            exemplar: Some(Box::new(Exemplar {
                 timestamp: TimestampMs(*at),
                 profile_id: ProfileId([*id; 16]),
                 value: *sum,
                 labels: Labels::default(),
-            }],
+            })),
             annotations: Vec::new(),
         };
         PartialTimeSeries { group: vec![Some(group.to_owned())], points: points.iter().map(point).collect() }
@@ -182,7 +171,7 @@ mod tests {
     fn text(series: &[PartialTimeSeries]) -> String {
         let point = |point: &PartialTimeSeriesPoint| {
             let (id, value) =
-                point.best_exemplar().map_or((0, 0), |exemplar| (exemplar.profile_id.0[0], exemplar.value));
+                point.exemplar.as_ref().map_or((0, 0), |exemplar| (exemplar.profile_id.0[0], exemplar.value));
             format!("{}:{}/{}#{id}={value}", point.timestamp, point.sum, point.profiles)
         };
         let line = |series: &PartialTimeSeries| {
@@ -200,7 +189,7 @@ mod tests {
             vec![series("b", &[(30, 4, 1), (20, 3, 3)])],
             vec![series("b", &[(20, 5, 7)])],
         ];
-        let expected = "a 10:2/1#2=2, b 10:1/1#1=1 20:11/3#3=6 30:14/3#4=5";
+        let expected = "a 10:2/1#2=2, b 10:1/1#1=1 20:11/3#7=5 30:14/3#4=5";
         for order in [[0, 1, 2, 3], [3, 2, 1, 0], [1, 3, 2, 0]] {
             assert_eq!(text(&merge_time_series(order.map(|at| parts[at].clone()))), expected);
         }

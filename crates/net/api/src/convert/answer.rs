@@ -7,9 +7,11 @@ use bytes::{Buf as _, Bytes};
 use flamelake_call_tree::top_k::{PartialTopK, SentSums, SumSet, TopKDemand};
 use flamelake_call_tree::tree::Tree;
 use flamelake_model::{ErrorCode, Label, Labels, ProfileId, StatusError, TimeRange, TimestampMs, TimestampNs};
+use flamelake_pprof::PartialProfile;
 use flamelake_query_model::heatmap::HeatmapDotGroup;
+use flamelake_query_model::heatmap_cells::CellCounter;
 use flamelake_query_model::query::{
-    ExemplarCandidate, Kind, PartialAnswer, PartialResult, PartialTimeSeries, PartialTimeSeriesPoint, Query, QueryStats,
+    Exemplar, Kind, PartialAnswer, PartialResult, PartialTimeSeries, PartialTimeSeriesPoint, Query, QueryStats,
 };
 use prost::Message as _;
 
@@ -110,7 +112,7 @@ fn encode_result(result: PartialResult) -> v1::PartialResult {
         },
         PartialResult::Rows(rows) => kind::Result::RowList(kind::RowList { sources: encode_source_rows(&rows) }),
         PartialResult::Table(table) => kind::Result::Table(table.into()),
-        PartialResult::Pprof(pprof) => kind::Result::Pprof(pprof.into()),
+        PartialResult::Pprof(pprof) => kind::Result::Pprof(pprof.encode().into()),
         PartialResult::TimeSeries(series) => kind::Result::TimeSeries(kind::TimeSeriesList {
             series: series.into_iter().map(v1::TimeSeries::from).collect(),
         }),
@@ -120,6 +122,7 @@ fn encode_result(result: PartialResult) -> v1::PartialResult {
         PartialResult::Heatmap(groups) => {
             kind::Result::Heatmap(kind::Heatmap { groups: groups.into_iter().map(v1::HeatmapDots::from).collect() })
         }
+        PartialResult::HeatmapCells(counts) => kind::Result::HeatmapCounts(counts.into()),
         PartialResult::TimeSpan(span) => kind::Result::TimeSpan(kind::TimeSpan {
             min_ns: span.map(|span| span.start_ns().0),
             max_ns: span.map(|span| span.end_ns().0),
@@ -152,7 +155,7 @@ fn decode_result(result: v1::PartialResult, asked: Kind) -> Result<PartialResult
         }
         kind::Result::RowList(list) => PartialResult::Rows(decode_source_rows(list.sources)?),
         kind::Result::Table(table) => PartialResult::Table(table.try_into()?),
-        kind::Result::Pprof(bytes) => PartialResult::Pprof(bytes.into()),
+        kind::Result::Pprof(bytes) => PartialResult::Pprof(PartialProfile::Encoded(bytes.into())),
         kind::Result::TimeSeries(list) => PartialResult::TimeSeries(
             list.series.into_iter().map(PartialTimeSeries::try_from).collect::<Result<_, _>>()?,
         ),
@@ -160,8 +163,14 @@ fn decode_result(result: v1::PartialResult, asked: Kind) -> Result<PartialResult
         kind::Result::Coverage(coverage) => PartialResult::Coverage(coverage.try_into()?),
         kind::Result::Functions(index) => PartialResult::Functions(index.into()),
         kind::Result::Heatmap(list) => {
-            PartialResult::Heatmap(list.groups.into_iter().map(HeatmapDotGroup::try_from).collect::<Result<_, _>>()?)
+            let lists = list.groups.into_iter().map(HeatmapDotGroup::try_from).collect::<Result<_, _>>()?;
+            // Remove in 0.10.0: a member of 0.8.0 lists the dots that it was asked to count.
+            if let Kind::HeatmapCells(cells) = &asked {
+                return Ok(CellCounter::new(&cells.rules, cells.dots.step_ms).count_lists(lists).into());
+            }
+            PartialResult::Heatmap(lists)
         }
+        kind::Result::HeatmapCounts(counts) => PartialResult::HeatmapCells(counts.try_into()?),
         kind::Result::TimeSpan(kind::TimeSpan { min_ns, max_ns }) => PartialResult::TimeSpan(
             min_ns.zip(max_ns).map(|(min, max)| TimeRange::covering(TimestampNs(min), TimestampNs(max))),
         ),
@@ -191,7 +200,7 @@ impl TryFrom<v1::TimeSeries> for PartialTimeSeries {
 
 impl From<PartialTimeSeriesPoint> for v1::Point {
     fn from(point: PartialTimeSeriesPoint) -> Self {
-        let exemplar = |exemplar: ExemplarCandidate| v1::Exemplar {
+        let exemplar = |exemplar: Exemplar| v1::Exemplar {
             timestamp_ms: exemplar.timestamp.0,
             profile_id: exemplar.profile_id.0.to_vec().into(),
             value: exemplar.value,
@@ -201,7 +210,7 @@ impl From<PartialTimeSeriesPoint> for v1::Point {
             timestamp_ms: point.timestamp.0,
             sum: point.sum,
             profiles: point.profiles,
-            exemplars: point.exemplars.into_iter().map(exemplar).collect(),
+            exemplars: point.exemplar.into_iter().map(|best| exemplar(*best)).collect(),
             annotations: point.annotations.iter().map(v1::Label::from).collect(),
         }
     }
@@ -211,21 +220,25 @@ impl TryFrom<v1::Point> for PartialTimeSeriesPoint {
     type Error = StatusError;
 
     fn try_from(point: v1::Point) -> Result<Self, StatusError> {
-        let exemplar = |exemplar: v1::Exemplar| -> Result<ExemplarCandidate, StatusError> {
-            Ok(ExemplarCandidate {
+        let exemplar = |exemplar: v1::Exemplar| -> Result<Exemplar, StatusError> {
+            Ok(Exemplar {
                 timestamp: TimestampMs(exemplar.timestamp_ms),
                 profile_id: ProfileId(bytes16(&exemplar.profile_id)?),
                 value: exemplar.value,
                 labels: (&exemplar.labels.unwrap_or_default()).into(),
             })
         };
-        Ok(Self {
+        let mut decoded = Self {
             timestamp: TimestampMs(point.timestamp_ms),
             sum: point.sum,
             profiles: point.profiles,
-            exemplars: point.exemplars.into_iter().map(exemplar).collect::<Result<_, _>>()?,
+            exemplar: None,
             annotations: point.annotations.into_iter().map(Label::from).collect(),
-        })
+        };
+        for sent in point.exemplars {
+            decoded.offer_exemplar(Box::new(exemplar(sent)?));
+        }
+        Ok(decoded)
     }
 }
 

@@ -86,7 +86,7 @@ fn id_at(column: &[u8], at: usize) -> [u8; 16] {
     column.as_chunks().0.get(at).copied().unwrap_or_default()
 }
 
-fn malformed_columns(what: &str) -> StatusError {
+pub(super) fn malformed_columns(what: &str) -> StatusError {
     StatusError::internal(format!(
         "another Flamelake process sent a malformed heatmap, which has {what}. Check that all Flamelake processes run the same release; if they do, report this as a bug"
     ))

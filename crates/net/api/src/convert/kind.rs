@@ -27,12 +27,10 @@ pub(super) fn encode_with_kind(query: &Query) -> v1::PartialQuery {
             step_ms: kind.step_ms,
             individual_exemplars: kind.exemplars == ExemplarKind::Individual,
         }),
-        Kind::Heatmap(kind) => Sent::Heatmap(sent::Heatmap {
-            group_by: kind.group_by.clone(),
-            step_ms: kind.step_ms,
-            spans: kind.dots == HeatmapDotKind::Span,
-            labels: kind.labels,
-        }),
+        Kind::Heatmap(kind) => Sent::Heatmap(encode_dots(kind)),
+        Kind::HeatmapCells(kind) => {
+            Sent::Heatmap(sent::Heatmap { cells: Some((&kind.rules).into()), ..encode_dots(&kind.dots) })
+        }
         Kind::Coverage(kind) => Sent::Coverage(sent::Coverage {
             group_by: kind.group_by.clone(),
             cell_ms: kind.cell_ms,
@@ -63,6 +61,16 @@ pub(super) fn encode_with_kind(query: &Query) -> v1::PartialQuery {
     }
 }
 
+fn encode_dots(kind: &kind::Heatmap) -> sent::Heatmap {
+    sent::Heatmap {
+        group_by: kind.group_by.clone(),
+        step_ms: kind.step_ms,
+        spans: kind.dots == HeatmapDotKind::Span,
+        labels: kind.labels,
+        cells: None,
+    }
+}
+
 pub(super) fn decode_kind(sent: Sent) -> Result<Kind, StatusError> {
     Ok(match sent {
         Sent::LabelNames(_) => kind::LabelNames.into(),
@@ -76,9 +84,13 @@ pub(super) fn decode_kind(sent: Sent) -> Result<Kind, StatusError> {
             let exemplars = if individual_exemplars { ExemplarKind::Individual } else { ExemplarKind::None };
             kind::TimeSeries { group_by, step_ms: check_step(step_ms)?, exemplars }.into()
         }
-        Sent::Heatmap(sent::Heatmap { group_by, step_ms, spans, labels }) => {
+        Sent::Heatmap(sent::Heatmap { group_by, step_ms, spans, labels, cells }) => {
             let dots = if spans { HeatmapDotKind::Span } else { HeatmapDotKind::Profile };
-            kind::Heatmap { group_by, step_ms: check_step(step_ms)?, dots, labels }.into()
+            let dots = kind::Heatmap { group_by, step_ms: check_step(step_ms)?, dots, labels };
+            match cells {
+                Some(rules) => kind::HeatmapCells { dots, rules: rules.into() }.into(),
+                None => dots.into(),
+            }
         }
         Sent::Coverage(sent::Coverage { group_by, cell_ms, sample_labels, may_pool }) => {
             let sample_labels = decode_sample_labels(&sample_labels);

@@ -26,10 +26,11 @@ use flamelake_query_model::function_series::{
     AllFunctionsTotalSeries, FunctionSeriesPoint, FunctionSeriesResult, FunctionTimeSeries, TotalOfAllFunctionsAtTime,
 };
 use flamelake_query_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey};
+use flamelake_query_model::heatmap_cells::{CellCounter, CellRules, HeatmapCounts, ValueRange};
 use flamelake_query_model::query::kind::GoPgoOptions;
 use flamelake_query_model::query::{
-    ExemplarCandidate, ExemplarKind, Kind, PartialAnswer, PartialResult, PartialTimeSeries, PartialTimeSeriesPoint,
-    Query, QueryStats, SampleFilter, Selection, kind,
+    Exemplar, ExemplarKind, Kind, PartialAnswer, PartialResult, PartialTimeSeries, PartialTimeSeriesPoint, Query,
+    QueryStats, SampleFilter, Selection, kind,
 };
 use flamelake_query_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
@@ -194,6 +195,7 @@ fn queries() -> Vec<Query> {
         )
         .with_filter(SampleFilter { profile_ids: vec![ProfileId([7; 16])], ..SampleFilter::default() }),
         Query::new(Selection { profile_type: None, ..selection() }, kind::TimeSpan),
+        Query::new(selection(), cells_of_spans()),
     ]
 }
 
@@ -226,12 +228,12 @@ fn results() -> Vec<PartialResult> {
         timestamp: TimestampMs(1),
         sum: -4,
         profiles: 2,
-        exemplars: vec![ExemplarCandidate {
+        exemplar: Some(Box::new(Exemplar {
             timestamp: TimestampMs(2),
             profile_id: ProfileId([3; 16]),
             value: 9,
             labels: labels.clone(),
-        }],
+        })),
         annotations: labels.iter().cloned().collect(),
     };
     let series =
@@ -240,13 +242,14 @@ fn results() -> Vec<PartialResult> {
         PartialResult::Strings(BTreeSet::from(["a".to_owned(), "b".to_owned()])),
         PartialResult::LabelSets(BTreeSet::from([labels])),
         PartialResult::from(tree),
-        PartialResult::Pprof((0..3_000_000u32).map(|at| at as u8).collect()),
-        PartialResult::Pprof(Vec::new()),
+        PartialResult::Pprof(kind::PartialProfile::Encoded((0..3_000_000u32).map(|at| at as u8).collect())),
+        PartialResult::Pprof(kind::PartialProfile::default()),
         PartialResult::TimeSeries(vec![series]),
         PartialResult::FunctionSeries(function_series()),
         function_table(),
         PartialResult::Functions(function_index()),
         PartialResult::Heatmap(vec![dots(true), dots(false)]),
+        PartialResult::HeatmapCells(counted_spans()),
         PartialResult::Coverage(coverage()),
         PartialResult::Rows(source_rows()),
         PartialResult::TimeSpan(None),
@@ -337,6 +340,44 @@ fn columns_of_dots_must_fit_each_other() {
         change(&mut columns);
         assert_eq!(HeatmapDotGroup::try_from(columns).unwrap_err().code, ErrorCode::Internal);
     }
+}
+
+fn cells_of_spans() -> kind::HeatmapCells {
+    let rows = Some(ValueRange { min: -4, max: 30 });
+    kind::HeatmapCells {
+        dots: kind::Heatmap { group_by: Vec::new(), step_ms: 10, dots: HeatmapDotKind::Span, labels: true },
+        rules: CellRules { first_column: TimestampMs(-3), rows, shared_times: vec![TimestampNs(2)] },
+    }
+}
+
+fn counted_spans() -> HeatmapCounts {
+    let kind = cells_of_spans();
+    CellCounter::new(&kind.rules, kind.dots.step_ms).count_lists(vec![dots(false)])
+}
+
+#[test]
+fn columns_of_cells_must_fit_each_other() {
+    let changes: [fn(&mut query::v1::HeatmapCounts); 4] = [
+        |counts| counts.detail = 9,
+        |counts| counts.groups[0].floors.push(1),
+        |counts| counts.groups[0].largest = None,
+        |counts| counts.groups[0].are_shared.clear(),
+    ];
+    for change in changes {
+        let mut counts = query::v1::HeatmapCounts::from(counted_spans());
+        change(&mut counts);
+        assert_eq!(HeatmapCounts::try_from(counts).unwrap_err().code, ErrorCode::Internal);
+    }
+}
+
+// Remove in 0.10.0: a member of 0.8.0 lists the dots that it was asked to count.
+#[test]
+fn listed_dots_are_counted_on_arrival() {
+    let mut assembler = QueryAnswerChunkAssembler::new(&Query::new(selection(), cells_of_spans()), 1 << 20);
+    for chunk in encode_answer_as_chunks(answer(PartialResult::Heatmap(vec![dots(false)]))) {
+        assembler.add_chunk(chunk).unwrap();
+    }
+    assert_eq!(HeatmapCounts::try_from(assembler.finish().unwrap().result).unwrap(), counted_spans());
 }
 
 fn answer(result: PartialResult) -> PartialAnswer {

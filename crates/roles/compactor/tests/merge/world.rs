@@ -531,7 +531,7 @@ fn text(result: PartialResult) -> Vec<String> {
                 .chain([format!("{:?}", top_k.view().nodes())])
                 .collect()
         }
-        PartialResult::Pprof(bytes) => pprof_text(&bytes),
+        PartialResult::Pprof(profile) => pprof_text(&profile.encode()),
         PartialResult::Strings(all) => all.into_iter().collect(),
         PartialResult::LabelSets(all) => all.into_iter().map(|labels| format!("{labels:?}")).collect(),
         PartialResult::TimeSeries(all) => all.into_iter().map(|series| format!("{series:?}")).collect(),
@@ -539,6 +539,7 @@ fn text(result: PartialResult) -> Vec<String> {
         PartialResult::Table(all) => vec![format!("{all:?}")],
         PartialResult::Functions(index) => vec![format!("{:?}", index.occurrences_by_function())],
         PartialResult::Heatmap(all) => all.into_iter().map(|dots| format!("{dots:?}")).collect(),
+        PartialResult::HeatmapCells(all) => vec![format!("{all:?}")],
         PartialResult::Coverage(all) => vec![format!("{all:?}")],
         PartialResult::TimeSpan(span) => vec![format!("{span:?}")],
         PartialResult::Rows(rows) => vec![format!("{rows:?}")],

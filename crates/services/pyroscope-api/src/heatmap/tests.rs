@@ -1,20 +1,34 @@
 //! Tests how dots are counted into cells. The expected cells are written as compact text.
 
 use flamelake_model::selector::Selector;
-use flamelake_model::{Labels, ProfileId, TimeRange, TimestampNs};
-use flamelake_query_model::heatmap::HeatmapProfileOrSpanKey;
-use flamelake_query_model::query::{SampleFilter, Selection, kind};
+use flamelake_model::{Labels, ProfileId, TimeRange, TimestampMs, TimestampNs};
+use flamelake_query_model::heatmap::{HeatmapDotGroup, HeatmapProfileOrSpanKey};
+use flamelake_query_model::heatmap_cells::{CellCounter, CellRules};
+use flamelake_query_model::query::{HeatmapCellsQuery, SampleFilter, Selection};
 
 use super::*;
+
+/// Counts the dots both by value and by row, which must give the same response.
+fn render(groups: &[HeatmapDotGroup], checked: &CheckedHeatmap) -> Result<Vec<v1::HeatmapSeries>, StatusError> {
+    let kind::HeatmapCells { dots, rules } = &checked.query.kind;
+    let by_value = CellCounter::new(rules, dots.step_ms).count_lists(groups.to_vec());
+    let with_rows = CellRules { rows: by_value.values, ..rules.clone() };
+    let by_row = CellCounter::new(&with_rows, dots.step_ms).count_lists(groups.to_vec());
+    assert_eq!(super::render(&by_value, checked), super::render(&by_row, checked));
+    super::render(&by_value, checked)
+}
 
 fn checked(start: i64, end: i64, step_ms: i64, limit: Option<usize>) -> CheckedHeatmap {
     let range = TimeRange::new(TimestampMs(start), TimestampMs(end)).unwrap();
     let selection = Selection { profile_type: None, selector: Selector::default(), range };
     let group_by = vec!["pod".to_owned()];
-    let query = HeatmapQuery {
+    let query = HeatmapCellsQuery {
         selection,
         filter: SampleFilter::default(),
-        kind: kind::Heatmap { group_by, step_ms, dots: HeatmapDotKind::Profile, labels: true },
+        kind: kind::HeatmapCells {
+            dots: kind::Heatmap { group_by, step_ms, dots: HeatmapDotKind::Profile, labels: true },
+            rules: CellRules::new(range.start()),
+        },
     };
     CheckedHeatmap { query, limit }
 }
@@ -37,7 +51,7 @@ fn group(pod: Option<&str>, dots: &[(i64, u8, i64)]) -> HeatmapDotGroup {
 /// Formats each series as `pod: slot[row*count#exemplar …] …`.
 fn text(series: &[v1::HeatmapSeries]) -> Vec<String> {
     let cells = |slot: &v1::HeatmapSlot| {
-        assert_eq!((slot.y_min.len(), slot.counts.len()), (ROWS, ROWS));
+        assert_eq!((slot.y_min.len(), slot.counts.len()), (HEATMAP_ROWS, HEATMAP_ROWS));
         let mut exemplars = slot.exemplars.iter().map(|exemplar| exemplar.profile_id[..2].to_owned());
         let filled = slot.counts.iter().enumerate().filter(|(_, count)| **count > 0);
         let cells: Vec<String> =
@@ -102,7 +116,7 @@ fn spans_are_named_in_hex() {
     let mut dots = group(None, &[(100 * MS, 0, 5)]);
     dots.dots[0].key.span_id = u64::from_le_bytes([1, 2, 3, 4, 5, 6, 7, 0xff]);
     let mut checked = checked(100, 200, 10, None);
-    checked.query.kind.dots = HeatmapDotKind::Span;
+    checked.query.kind.dots.dots = HeatmapDotKind::Span;
     let series = render(std::slice::from_ref(&dots), &checked).unwrap();
     let exemplar = &series[0].slots[0].exemplars[0];
     assert_eq!((exemplar.span_id.as_str(), exemplar.trace_id.as_str()), ("01020304050607ff", ""));

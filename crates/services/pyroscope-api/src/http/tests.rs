@@ -36,7 +36,7 @@ fn result(query: &Query) -> PartialResult {
                 timestamp,
                 sum: 7,
                 profiles: 2,
-                exemplars: Vec::new(),
+                exemplar: None,
                 annotations: Vec::new(),
             };
             let group = series.group_by.iter().map(|_| Some("p1".to_owned())).collect();
@@ -47,7 +47,7 @@ fn result(query: &Query) -> PartialResult {
         Kind::TimeSpan(_) => {
             PartialResult::TimeSpan(Some(TimeRange::covering(TimestampNs(5_000_000), TimestampNs(9_000_000))))
         }
-        Kind::Pprof(_) => PartialResult::Pprof(PprofBuilder::new().encode(None)),
+        Kind::Pprof(_) => PartialResult::Pprof(PprofBuilder::new().into()),
         _ => query.empty_result(),
     }
 }

@@ -2,7 +2,8 @@
 
 use flamelake_model::StatusError;
 use flamelake_query_model::heatmap::HeatmapDotKind;
-use flamelake_query_model::query::{HeatmapQuery, SampleFilter, kind};
+use flamelake_query_model::heatmap_cells::CellRules;
+use flamelake_query_model::query::{HeatmapCellsQuery, SampleFilter, kind};
 
 use super::{Checker, parse_type, select, step_ms, unique};
 use crate::hourly_sums::HourlySums;
@@ -33,9 +34,9 @@ pub struct HeatmapInput {
 /// A validated heatmap request.
 #[derive(Clone, Debug)]
 pub struct CheckedHeatmap {
-    /// The query that is sent to ingesters and store-gateways. Its field `labels` is true exactly if the request asks for exemplars, which
+    /// The first query for the heatmap's cells. Its field `labels` is true exactly if the request asks for exemplars, which
     /// are references to single profiles or spans.
-    pub query: HeatmapQuery,
+    pub query: HeatmapCellsQuery,
     /// The maximum number of series to return. `None` returns all.
     pub limit: Option<usize>,
 }
@@ -59,10 +60,13 @@ impl Checker<'_> {
         let kind = dot_kind(input.query_type)?;
         let labels = wants_exemplars(input.exemplar_type, kind)?;
         let group_by = unique(&input.group_by)?;
-        let query = HeatmapQuery {
+        let query = HeatmapCellsQuery {
             selection,
             filter: checker.hide_expired(SampleFilter::default(), range, step_ms),
-            kind: kind::Heatmap { group_by, step_ms, dots: kind, labels },
+            kind: kind::HeatmapCells {
+                dots: kind::Heatmap { group_by, step_ms, dots: kind, labels },
+                rules: CellRules::new(range.start()),
+            },
         };
         Ok(Some(CheckedHeatmap { query, limit: usize::try_from(input.limit).ok().filter(|limit| *limit > 0) }))
     }

@@ -404,10 +404,8 @@ fn heatmaps_know_what_a_dot_is_and_what_it_carries() {
     ] {
         let input = HeatmapInput { query_type, exemplar_type, limit: 3, ..heatmap_input() };
         let checked = check(|checker| checker.heatmap(&input)).unwrap().unwrap();
-        assert_eq!(
-            (checked.query.kind.dots, checked.query.kind.labels, checked.query.kind.step_ms),
-            (kind, labels, 15_000)
-        );
+        let dots = &checked.query.kind.dots;
+        assert_eq!((dots.dots, dots.labels, dots.step_ms), (kind, labels, 15_000));
         assert_eq!(checked.limit, Some(3));
     }
     let old = HeatmapInput { start: 1, end: 2, profile_type: "x".to_owned(), ..heatmap_input() };

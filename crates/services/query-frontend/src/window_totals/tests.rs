@@ -21,7 +21,7 @@ fn result(query: &Query) -> PartialResult {
                 timestamp,
                 sum,
                 profiles: 1,
-                exemplars: Vec::new(),
+                exemplar: None,
                 annotations: Vec::new(),
             };
             let group = query.group_by.iter().map(|name| Some(format!("a {name}"))).collect();

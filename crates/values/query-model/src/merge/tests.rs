@@ -1,6 +1,5 @@
 //! Tests that the layout of the data changes neither results nor errors, and checks each bound.
 
-use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use flamelake_call_tree::table::PackedRows;
@@ -10,6 +9,7 @@ use flamelake_model::function_selector::{FunctionRegex, FunctionSelector};
 use flamelake_model::push_summary::PushSummary;
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, Label, Labels, ProfileId, TimeRange, TimestampMs, TimestampNs};
+use flamelake_pprof::{FunctionToIntern, PprofBuilder};
 use flamelake_testkit::seeded_rng;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
@@ -21,35 +21,18 @@ use crate::coverage::{Coverage, GroupTotals, ProcessCoverage};
 use crate::function_index::{FunctionOccurrence, FunctionSearchResult};
 use crate::function_series::TotalOfAllFunctionsAtTime;
 use crate::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey};
+use crate::heatmap_cells::{CellCounter, CellRules};
 use crate::query::{
-    AllFunctionsTotalSeries, ExemplarCandidate, ExemplarKind, FunctionSeriesPoint, FunctionSeriesResult,
-    FunctionTimeSeries, Kind, PartialTimeSeries, PartialTimeSeriesPoint, SampleFilter, Selection, kind,
+    AllFunctionsTotalSeries, Exemplar, ExemplarKind, FunctionSeriesPoint, FunctionSeriesResult, FunctionTimeSeries,
+    Kind, PartialTimeSeries, PartialTimeSeriesPoint, SampleFilter, Selection, kind,
 };
 
-/// A stand-in for pprof: a profile is a list of stacks of one byte each.
-#[derive(Debug, Default)]
-struct Stacks(BTreeMap<u8, usize>);
-
-impl PprofAccumulator for Stacks {
-    fn add(&mut self, profile: &[u8]) -> Result<(), String> {
-        match profile {
-            b"damaged" => Err("no stacks".to_owned()),
-            stacks => {
-                for stack in stacks {
-                    *self.0.entry(*stack).or_default() += 1;
-                }
-                Ok(())
-            }
-        }
-    }
-
-    fn encode(&self) -> Vec<u8> {
-        self.0.iter().flat_map(|(stack, count)| std::iter::repeat_n(*stack, *count)).collect()
-    }
-
-    fn memory_bytes(&self) -> usize {
-        self.0.len()
-    }
+/// Returns a profile with one sample.
+fn profile(name: &str, value: i64) -> PartialProfile {
+    let mut builder = PprofBuilder::new();
+    let location = builder.intern_location_for_function(FunctionToIntern { name, ..FunctionToIntern::default() });
+    builder.add_sample(&[location], value);
+    builder.into()
 }
 
 fn selection() -> Selection {
@@ -91,6 +74,18 @@ fn queries() -> Vec<Query> {
         ),
         Query::new(selection(), kind::Table { is_by_service: false, functions: FunctionSelector::All }),
         Query::new(selection(), kind::RowList { spans: Vec::new(), with_ids: true }),
+        Query::new(
+            selection(),
+            kind::HeatmapCells {
+                dots: kind::Heatmap {
+                    group_by: vec!["pod".to_owned()],
+                    step_ms: 30,
+                    dots: HeatmapDotKind::Span,
+                    labels: true,
+                },
+                rules: CellRules { shared_times: vec![TimestampMs(20).to_ns()], ..CellRules::new(TimestampMs(1)) },
+            },
+        ),
     ]
 }
 
@@ -115,11 +110,11 @@ fn row(query: &Query, rng: &mut StdRng) -> PartialAnswer {
             PartialResult::from(tree)
         }
         Kind::Table(_) => PartialResult::Table(PackedRows::from_iter([(&*format!("f{name}"), [0, value])]).into()),
-        Kind::Pprof(_) => PartialResult::Pprof(if pod == 0 { Vec::new() } else { vec![name] }),
+        Kind::Pprof(_) => PartialResult::Pprof(profile(&format!("f{name}"), value * i64::from(pod))),
         Kind::TimeSeries(_) => {
             let annotations = vec![Label { name: "kept".into(), value: at.to_string().into() }];
-            let exemplars = vec![ExemplarCandidate { timestamp, profile_id, value, labels }];
-            let point = PartialTimeSeriesPoint { timestamp, sum: value, profiles: 1, exemplars, annotations };
+            let exemplar = Some(Box::new(Exemplar { timestamp, profile_id, value, labels }));
+            let point = PartialTimeSeriesPoint { timestamp, sum: value, profiles: 1, exemplar, annotations };
             PartialResult::TimeSeries(vec![PartialTimeSeries { group, points: vec![point] }])
         }
         Kind::FunctionSeries(_) => {
@@ -146,6 +141,11 @@ fn row(query: &Query, rng: &mut StdRng) -> PartialAnswer {
         Kind::Heatmap(_) => {
             let key = HeatmapProfileOrSpanKey { time: timestamp.to_ns(), profile_id, span_id: 0, trace_id: [0; 16] };
             PartialResult::Heatmap(vec![HeatmapDotGroup { group, dots: vec![HeatmapDot { key, value, labels }] }])
+        }
+        Kind::HeatmapCells(asked) => {
+            let key = HeatmapProfileOrSpanKey { time: timestamp.to_ns(), profile_id, span_id: 1, trace_id: [0; 16] };
+            let list = HeatmapDotGroup { group, dots: vec![HeatmapDot { key, value: value % 4, labels }] };
+            CellCounter::new(&asked.rules, asked.dots.step_ms).count_lists(vec![list]).into()
         }
         Kind::Coverage(asked) => {
             let summaries = vec![PushSummary::from_single_profile(timestamp.0, value)];
@@ -176,7 +176,7 @@ fn merged(
     bounds: ResultSizeLimits,
     parts: impl IntoIterator<Item = PartialAnswer>,
 ) -> Result<PartialAnswer, StatusError> {
-    let mut merger = QueryResultMerger::<Stacks>::with_size_limits(query, bounds);
+    let mut merger = QueryResultMerger::with_size_limits(query, bounds);
     for part in parts {
         merger.add(part)?;
     }
@@ -213,6 +213,9 @@ fn outcome(bounds: ResultSizeLimits, answer: Result<PartialAnswer, StatusError>)
     result.check_size(&bounds, true)?;
     let result = match &result {
         PartialResult::Sums(sums) => format!("{:?}", sums.clone().into_merged_tree().folded_stacks()),
+        PartialResult::Pprof(profile) => {
+            format!("{:?}", profile.clone().into_builder().unwrap().to_call_tree().folded_stacks())
+        }
         PartialResult::Functions(index) => format!("{:?} {}", index.occurrences_by_function(), index.more),
         other => format!("{other:?}"),
     };
@@ -255,7 +258,7 @@ fn points(from: i64, count: i64) -> PartialAnswer {
         timestamp: TimestampMs(at),
         sum: 1,
         profiles: 1,
-        exemplars: Vec::new(),
+        exemplar: None,
         annotations: Vec::new(),
     };
     let series = PartialTimeSeries { group: vec![None], points: (from..from + count).map(point).collect() };
@@ -277,7 +280,7 @@ fn one_source_holds_as_much_as_two() {
     let refusal = one.unwrap_err();
     assert_eq!(refusal.code, ErrorCode::ResourceExhausted);
     assert!(
-        refusal.message.starts_with("the query result is too large. It has more than 24 points or 1000000 profiles"),
+        refusal.message.starts_with("the query result is too large. It has more than 24 points or 1000000 exemplars"),
         "{refusal}"
     );
 }
@@ -308,21 +311,16 @@ fn what_is_no_part_of_the_answer_is_a_fault_of_ours() {
         error,
         StatusError::internal("internal error: a partial result does not match the query; please report this")
     );
-    let profile =
-        |bytes: &[u8]| PartialAnswer { result: PartialResult::Pprof(bytes.to_vec()), stats: QueryStats::default() };
-    let error = merged(&queries[3], ResultSizeLimits::for_memory_limit(u64::MAX), [profile(b"a"), profile(b"damaged")])
-        .unwrap_err();
-    assert_eq!(
-        error,
-        StatusError::internal(
-            "internal error: the query failed because one part of its result could not be merged as a pprof profile; please report this. Cause: no stacks"
-        )
-    );
+    let parts = [profile("a", 1), PartialProfile::Encoded(vec![0xff])];
+    let parts = parts.map(|part| PartialAnswer { result: part.into(), stats: QueryStats::default() });
+    let error = merged(&queries[3], ResultSizeLimits::for_memory_limit(u64::MAX), parts).unwrap_err();
+    assert_eq!(error.code, ErrorCode::Internal);
+    assert!(error.message.contains("could not be merged as a pprof profile; please report this. Cause: "), "{error}");
 }
 
 #[test]
 fn gaps_are_named_once() {
-    let mut merger = QueryResultMerger::<Stacks>::new(&queries()[0], u64::MAX);
+    let mut merger = QueryResultMerger::new(&queries()[0], u64::MAX);
     for note in ["block b", "block a", "block b"] {
         merger.record_unreadable_data(note.to_owned());
     }
@@ -335,7 +333,7 @@ fn only_few_small_parts_are_quick_to_merge() {
         result: PartialResult::Strings((0..count).map(|name| name.to_string()).collect()),
         stats: QueryStats::default(),
     };
-    let mut merger = QueryResultMerger::<Stacks>::new(&Query::new(selection(), kind::LabelNames), u64::MAX);
+    let mut merger = QueryResultMerger::new(&Query::new(selection(), kind::LabelNames), u64::MAX);
     assert!(merger.is_quick_to_merge(&[names(0), names(256)]));
     assert!(!merger.is_quick_to_merge(&[names(0), names(257)]));
     assert!(!merger.is_quick_to_merge(&[1; 5].map(names)));
@@ -354,7 +352,7 @@ fn tree_sets_are_quick_to_merge_while_their_trees_stay_apart() {
     let answer = |result| PartialAnswer { result, stats: QueryStats::default() };
     let [apart, merged] = [apart, merged].map(|sum_set| move || answer(PartialResult::Sums(Box::new(sum_set.clone()))));
     let query = Query::new(selection(), kind::CallTree { demand: TopKDemand::default() });
-    let mut merger = QueryResultMerger::<Stacks>::new(&query, u64::MAX);
+    let mut merger = QueryResultMerger::new(&query, u64::MAX);
     assert!(merger.is_quick_to_merge(&[apart(), apart()]));
     assert!(
         !merger.is_quick_to_merge(&[apart(), merged()])

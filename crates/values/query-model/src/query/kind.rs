@@ -8,6 +8,7 @@ mod time_span;
 mod function_search;
 mod time_series;
 mod heatmap;
+mod heatmap_cells;
 mod coverage;
 mod call_tree;
 mod table;
@@ -23,10 +24,11 @@ pub use self::coverage::Coverage;
 pub use self::function_search::FunctionSearch;
 pub use self::function_series::FunctionSeries;
 pub use self::heatmap::Heatmap;
+pub use self::heatmap_cells::HeatmapCells;
 pub use self::label_names::LabelNames;
 pub use self::label_sets::LabelSets;
 pub use self::label_values::LabelValues;
-pub use self::pprof::{GoPgoOptions, Pprof};
+pub use self::pprof::{GoPgoOptions, PartialProfile, Pprof};
 pub use self::row_list::RowList;
 pub use self::table::Table;
 pub use self::time_series::TimeSeries;
@@ -119,6 +121,7 @@ kinds! {
     FunctionSearch -> Functions,
     TimeSeries -> TimeSeries,
     Heatmap -> Heatmap,
+    HeatmapCells -> HeatmapCells,
     Coverage -> Coverage,
     CallTree -> Sums,
     Table -> Table,

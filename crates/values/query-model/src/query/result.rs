@@ -6,12 +6,14 @@ use flamelake_call_tree::table::FunctionTable;
 use flamelake_call_tree::top_k::SumSet;
 use flamelake_call_tree::tree::Tree;
 use flamelake_model::{Labels, StatusError, TimestampNs};
+use flamelake_pprof::PartialProfile;
 
 use crate::copies::{HeadContents, SourceRows};
 use crate::coverage::Coverage;
 use crate::function_index::FunctionSearchResult;
 use crate::function_series::FunctionSeriesResult;
 use crate::heatmap::HeatmapDotGroup;
+use crate::heatmap_cells::HeatmapCounts;
 use crate::result_limits::ResultSizeLimits;
 use crate::time_series::PartialTimeSeries;
 
@@ -43,14 +45,9 @@ pub(super) trait Part {
     }
 }
 
-/// Adds an encoded profile to another, or to a sum that stands for it.
-type AddProfile<'a> = &'a mut dyn FnMut(&mut Vec<u8>, Vec<u8>) -> Result<(), StatusError>;
-
 /// What merging needs besides the parts.
 pub(crate) struct Merging<'a> {
     pub(crate) limits: &'a ResultSizeLimits,
-    /// This crate cannot parse pprof, so the caller brings that along.
-    pub(crate) add_profile: AddProfile<'a>,
 }
 
 /// Declares [`PartialResult`], and hands each of its methods on to the [`Part`].
@@ -116,6 +113,8 @@ results! {
     TimeSeries(Vec<PartialTimeSeries>),
     /// Sorted by group.
     Heatmap(Vec<HeatmapDotGroup>),
+    /// The number of profiles or spans by time and value.
+    HeatmapCells(HeatmapCounts),
     /// When each process pushed.
     Coverage(Coverage),
     /// The sums that make up a call tree.
@@ -124,8 +123,8 @@ results! {
     Table(FunctionTable),
     /// The self value and the total of functions over time.
     FunctionSeries(FunctionSeriesResult),
-    /// An uncompressed `google.v1.Profile`. Empty if nothing matched.
-    Pprof(Vec<u8>),
+    /// The samples of an export, with their lines and addresses.
+    Pprof(PartialProfile),
     /// Series and profile ids, sorted by their source.
     Rows(Vec<SourceRows>),
 }

@@ -1,4 +1,4 @@
-//! The dots of a heatmap.
+//! Single profiles or spans, as dots.
 
 use flamelake_model::{StatusError, TimestampNs};
 

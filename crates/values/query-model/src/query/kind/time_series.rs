@@ -46,7 +46,7 @@ impl QueryKind for TimeSeries {
 
     fn add_tenant_label(&self, result: &mut Self::Result, tenant: TenantLabel<'_>) {
         tenant.fill_groups(&self.group_by, result.iter_mut().map(|series| &mut series.group));
-        let exemplars = result.iter_mut().flat_map(|series| &mut series.points).flat_map(|point| &mut point.exemplars);
+        let exemplars = result.iter_mut().flat_map(|series| &mut series.points).flat_map(|point| &mut point.exemplar);
         tenant.add_to_exemplars(&self.group_by, exemplars.map(|exemplar| &mut exemplar.labels));
     }
 }
@@ -59,7 +59,7 @@ impl Part for Vec<PartialTimeSeries> {
 
     fn check_size(&self, limits: &ResultSizeLimits, _: bool) -> Result<(), StatusError> {
         limits.check_time_series_point_count(count_points(self))?;
-        limits.check_exemplar_candidate_count(count_exemplars(self))
+        limits.check_exemplar_count(count_exemplars(self))
     }
 
     fn memory_bytes(&self) -> usize {
@@ -68,6 +68,6 @@ impl Part for Vec<PartialTimeSeries> {
 
     fn is_cheap_to_merge(&self) -> bool {
         let points = self.iter().flat_map(|series| &series.points).take(CHEAP_ITEMS_MAX + 1);
-        points.map(|point| 1 + point.exemplars.len()).sum::<usize>() <= CHEAP_ITEMS_MAX
+        points.map(|point| 1 + usize::from(point.exemplar.is_some())).sum::<usize>() <= CHEAP_ITEMS_MAX
     }
 }
