@@ -16,6 +16,7 @@ mod go_pgo;
 pub mod roles;
 mod flame_graph_responses;
 mod profile_json;
+mod stacktraces_response;
 
 pub use convert::{
     QueryAnswerChunkAssembler, encode_answer_as_chunks, labels_from_pairs, labels_to_protobuf_pairs, parse_tenant_id,
@@ -27,6 +28,7 @@ pub use generated::{
 pub use go_pgo::go_pgo_rejection_reason;
 pub use method::{METHODS, RpcMethod};
 pub use profile_json::profile_to_json;
+pub use stacktraces_response::StacktracesResponse;
 
 /// The public part of `proto/` as an encoded `google.protobuf.FileDescriptorSet`, for gRPC reflection.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));

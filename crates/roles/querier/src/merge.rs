@@ -1,7 +1,6 @@
 //! Merges partial answers.
 
 use flamelake_model::StatusError;
-use flamelake_pprof::PprofMerger;
 use flamelake_query_model::merge::QueryResultMerger;
 use flamelake_query_model::query::{PartialAnswer, Query};
 use flamelake_rpc::large_answers::run_blocking;
@@ -16,7 +15,7 @@ pub(crate) async fn merge(
     if parts.len() == 1 {
         return Ok(parts.remove(0));
     }
-    let mut merger = QueryResultMerger::<PprofMerger>::new(query, flamelake_runtime::memory::memory_limit_bytes());
+    let mut merger = QueryResultMerger::new(query, flamelake_runtime::memory::memory_limit_bytes());
     let is_quick = parts.is_empty() || merger.is_quick_to_merge(&parts);
     let held: usize = parts.iter().map(|part| part.result.memory_bytes()).sum();
     let charge = memory.reserve(held + merger.estimate_merge_memory_bytes(&parts)).await;

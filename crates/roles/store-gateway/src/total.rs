@@ -70,10 +70,9 @@ impl MergedAnswer {
         Ok(total)
     }
 
-    /// Returns the merged answer. Encoding it as a profile or for another process needs 50% more memory, so this function reserves that
-    /// memory first.
+    /// Returns the merged answer. It first reserves the memory that is needed to encode it for another process.
     pub(crate) async fn finish(mut self) -> Result<PartialAnswer, StatusError> {
-        self.charge.resize_to_bytes(self.merger.memory_bytes() / 2 * 3).await;
+        self.charge.resize_to_bytes(self.merger.estimate_send_memory_bytes()).await;
         self.merger.finish()
     }
 }

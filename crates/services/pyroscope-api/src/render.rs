@@ -7,7 +7,8 @@ use flamelake_call_tree::flamegraph_diff::FlameGraphDiff;
 use flamelake_call_tree::tree::Tree;
 use flamelake_model::{ProfileType, StatusError, TimestampMs};
 use flamelake_pprof::{
-    PprofBuilder, PprofMetadata, ProfileTimeMetadata, UnsymbolisedLocationPolicy, try_append_pprof_metadata,
+    PartialProfile, PprofBuilder, PprofMetadata, ProfileTimeMetadata, UnsymbolisedLocationPolicy,
+    try_append_pprof_metadata,
 };
 use flamelake_query_frontend::error::QueryApiError;
 use prost::Message as _;
@@ -47,31 +48,36 @@ pub(crate) fn truncate(mut builder: PprofBuilder, max_nodes: usize, reader: Prof
 }
 
 /// Encodes a profile with its metadata. The result is empty if there are no samples.
-pub(crate) fn encode_profile(
-    builder: &PprofBuilder,
-    kind: &ProfileType,
-    end: TimestampMs,
-    reader: ProfileConsumer,
-) -> Vec<u8> {
+fn encode_profile(builder: &PprofBuilder, kind: &ProfileType, end: TimestampMs, reader: ProfileConsumer) -> Vec<u8> {
     builder.encode(Some(&reader.meta(kind, end, builder.merged_timing())))
 }
 
-/// Like [`encode_profile`], but for a merged profile that is already encoded and needs no truncation. It adds the metadata to `bytes`.
+/// Like [`encode_profile`], but for a merged profile that needs no truncation. It is neither decoded nor copied if that can be avoided.
 pub(crate) fn encode_whole_profile(
-    mut bytes: Vec<u8>,
+    mut profile: PartialProfile,
     kind: &ProfileType,
     end: TimestampMs,
     reader: ProfileConsumer,
 ) -> Result<Vec<u8>, StatusError> {
-    let unsymbolised = if reader == ProfileConsumer::File {
-        UnsymbolisedLocationPolicy::RequireReencoding
-    } else {
-        UnsymbolisedLocationPolicy::Keep
-    };
-    if try_append_pprof_metadata(&mut bytes, unsymbolised, |coverage| reader.meta(kind, end, coverage)).is_ok() {
-        return Ok(bytes);
+    let needs_names = reader == ProfileConsumer::File;
+    match &mut profile {
+        PartialProfile::Encoded(bytes) => {
+            let unsymbolised = if needs_names {
+                UnsymbolisedLocationPolicy::RequireReencoding
+            } else {
+                UnsymbolisedLocationPolicy::Keep
+            };
+            if try_append_pprof_metadata(bytes, unsymbolised, |coverage| reader.meta(kind, end, coverage)).is_ok() {
+                return Ok(std::mem::take(bytes));
+            }
+        }
+        PartialProfile::Built(builder) => {
+            if !(needs_names && builder.has_unsymbolised_locations()) {
+                return Ok(encode_profile(builder, kind, end, reader));
+            }
+        }
     }
-    Ok(encode_profile(&truncate(decode_builder(bytes)?, 0, reader), kind, end, reader))
+    Ok(encode_profile(&truncate(into_builder(profile)?, 0, reader), kind, end, reader))
 }
 
 /// Decodes the output of [`encode_profile`] into its protobuf message.
@@ -79,9 +85,7 @@ pub(crate) fn decode_message(encoded: &[u8]) -> Result<pprof::Profile, StatusErr
     pprof::Profile::decode(encoded).map_err(|_| StatusError::from_error_with_code(&QueryApiError::Mismatch))
 }
 
-/// Decodes a merged profile into a builder. It takes ownership of the bytes, so that they are freed before the profile is truncated.
-pub(crate) fn decode_builder(bytes: Vec<u8>) -> Result<PprofBuilder, StatusError> {
-    let mut builder = PprofBuilder::new();
-    builder.merge_encoded(&bytes).map_err(|_| StatusError::from_error_with_code(&QueryApiError::Mismatch))?;
-    Ok(builder)
+/// Returns a merged profile in the form that can be truncated.
+pub(crate) fn into_builder(profile: PartialProfile) -> Result<PprofBuilder, StatusError> {
+    profile.into_builder().map_err(|_| StatusError::from_error_with_code(&QueryApiError::Mismatch))
 }

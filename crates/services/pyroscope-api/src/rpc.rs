@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use flamelake_api::querier::v1;
 use flamelake_api::roles::StacktraceMerger;
 use flamelake_api::types::v1 as types;
-use flamelake_api::{FastEncodingDiffResponse, FastEncodingStacktracesResponse};
+use flamelake_api::{FastEncodingDiffResponse, FastEncodingStacktracesResponse, StacktracesResponse};
 use flamelake_model::{PossiblyIncompleteAnswer, StatusError, TenantId, TimeRange};
 use flamelake_query_frontend::check::{HeatmapInput, SampleFilterInput, SeriesInput, StacktracesInput};
 use flamelake_query_frontend::notices::{Notices, PARTIAL_HEADER, partial_header};
@@ -17,6 +17,7 @@ use flamelake_query_model::query::kind::GoPgoOptions;
 use flamelake_rpc::{MethodIdempotence, RequestContext, ResponseWithHeaders, RpcRouter};
 
 use self::describe::describe;
+use crate::exports::Delivery;
 use crate::render::ProfileConsumer;
 use crate::{PyroscopeApi, about};
 
@@ -86,12 +87,19 @@ fn stacktraces(router: RpcRouter, api: PyroscopeApi, answers: Arc<dyn Stacktrace
             let answers = Arc::clone(&answers);
             async move {
                 let request = begin_request(&api, &context);
+                if message.format == v1::ProfileFormat::Pprof as i32 && message.r#async.is_none() {
+                    let description = describe("SelectMergeStacktraces", &message);
+                    let export = Box::pin(merge_stacktraces_as_pprof(&api, &request, message));
+                    let answer = Box::pin(api.frontend.run(&request, description, export)).await?;
+                    return Ok(reply(&request, answer.map(StacktracesResponse::EncodedProfile)));
+                }
                 let range = (message.start, message.end);
                 let selector = message.label_selector.clone();
                 let answer = answers.merge_stacktraces(context.tenants.as_slice(), &request.caller, message).await?;
                 // The query is a request of its own, because it may run in another task. So the notices of this one are made here.
                 api.frontend.range_clamp(&request, range, &selector, &[]);
-                Ok(reply(&request, answer.map(FastEncodingStacktracesResponse)))
+                let wrap = |message| StacktracesResponse::Message(Box::new(FastEncodingStacktracesResponse(message)));
+                Ok(reply(&request, answer.map(wrap)))
             }
         },
     )
@@ -192,6 +200,15 @@ async fn merge_stacktraces(
     Ok(response)
 }
 
+/// Returns the field `pprof.profile` of [`merge_stacktraces`] without decoding it. Only an asynchronous query needs the message, to store it.
+async fn merge_stacktraces_as_pprof(
+    api: &PyroscopeApi,
+    request: &Request,
+    message: v1::SelectMergeStacktracesRequest,
+) -> Result<Vec<u8>, StatusError> {
+    api.encoded_pprof(request, &stacktraces_input(message)?, ProfileConsumer::File, Delivery::Json).await
+}
+
 async fn merge_span_profile(
     api: &PyroscopeApi,
     request: &Request,
@@ -233,7 +250,7 @@ async fn merge_profile(
         max_nodes: message.max_nodes.unwrap_or_default(),
         filter,
     };
-    api.encoded_pprof(request, &input, ProfileConsumer::Program).await
+    api.encoded_pprof(request, &input, ProfileConsumer::Program, Delivery::Json).await
 }
 
 async fn select_series(

@@ -2,7 +2,6 @@
 
 use flamelake_call_tree::tree::Tree;
 use flamelake_model::StatusError;
-use flamelake_query_model::merge::estimate_pprof_merge_bytes;
 use flamelake_rpc::RequestMemoryAccount;
 use flamelake_rpc::large_answers::run_blocking;
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
@@ -15,9 +14,6 @@ const DRAWN_NODE_BYTES: usize = 320;
 /// For a call tree with at least this many nodes, this module counts the nodes that the flame graph will show, to reserve the right amount
 /// of memory. For smaller trees, the request's `max_nodes` is a good enough estimate.
 const COUNTED_NODES_MIN: usize = 50_000;
-/// How many bytes of memory a response needs for each byte of its encoded pprof profile. This covers the decoded message with its 64-bit
-/// ids, and the same message as JSON.
-const PROFILE_SENT_FACTOR: usize = 10;
 
 /// A call tree, together with the memory that is reserved for turning it into a flame graph.
 #[derive(Debug)]
@@ -65,16 +61,6 @@ pub(crate) async fn charge_drawing(memory: &QueryMemoryAccount, nodes: usize) {
 /// pass the reservation to [`hold_until_sent`].
 pub(crate) fn try_charge_drawing(charge: &mut MemoryReservation, nodes: usize) -> bool {
     charge.try_reserve_more_bytes(nodes * DRAWN_NODE_BYTES)
-}
-
-/// Reserves, in the memory budget of queries, what is needed to decode a profile, truncate it and encode it again.
-pub async fn charge_profile_cut(memory: &QueryMemoryAccount, encoded: &[u8]) -> MemoryReservation {
-    memory.reserve(encoded.len() + estimate_pprof_merge_bytes(encoded.len())).await
-}
-
-/// Reserves the memory for building a response from an encoded pprof profile. The reservation lasts until the response has been sent.
-pub async fn charge_profile_response(memory: &QueryMemoryAccount, encoded: &[u8]) {
-    hold_until_sent(memory.reserve(encoded.len() * PROFILE_SENT_FACTOR).await);
 }
 
 /// Keeps the memory reservation `charge` until the response has been sent, because the response is encoded after the query has ended.

@@ -2,38 +2,38 @@
 //! those stacks that have a value.
 
 mod filtered;
-mod used_stacks;
+mod translator;
 
 use std::collections::HashSet;
 
 use flamelake_model::ProfileId;
 use flamelake_model::rows::ProfileRow;
-use flamelake_pprof::frame::Line;
-use flamelake_pprof::{
-    FunctionToIntern, MappingDescriptor, MappingRef, PprofBuilder, ProfileTimeMetadata, is_go_generic_instantiation,
-};
+use flamelake_pprof::{PartialProfile, PprofBuilder, ProfileTimeMetadata};
 use flamelake_query_model::query::{Query, QueryStats, SampleFilter, kind};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_runtime::yield_to_other_tasks;
-use flamelake_symbols::{FunctionAndLineNumber, SymbolDetailLevel, SymbolSource};
+use flamelake_symbols::{SymbolDetailLevel, UsedSymbols};
 
-use self::filtered::FilteredExport;
-use self::used_stacks::UsedStacks;
+use self::filtered::{FilteredExport, STACKS_PER_CHARGE};
+use self::translator::SymbolTranslator;
 use crate::call_site::CallSite;
 use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_series};
-use crate::shown_stacks::{KeptCallPaths, TruncatedStacks};
+use crate::shown_stacks::{ExportedStacks, KeptCallPaths};
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{ProfileSource, ProfileSourceError};
 
-/// Returns an uncompressed `google.v1.Profile`, or no bytes if nothing matched.
+/// Estimated memory for copying one stack of a partition: its entries in the lists of used stacks, and its node in the builder.
+const STACK_BYTES: usize = 48;
+
+/// Returns the merged profile of the selected samples.
 pub(crate) async fn export_pprof(
     source: &dyn ProfileSource,
     query: &Query,
     kind: &kind::Pprof,
     memory: &QueryMemoryAccount,
     stats: &mut QueryStats,
-) -> Result<Vec<u8>, ProfileSourceError> {
+) -> Result<PartialProfile, ProfileSourceError> {
     let filter = &query.filter;
     let go_pgo = kind.go_pgo;
     let series_filter = SeriesFilter::for_values(query);
@@ -59,29 +59,28 @@ pub(crate) async fn export_pprof(
         }
         let stacks = symbols.stack_count();
         let sums = sum_stacks(source, &partition, &series_filter, filter, StackSums::new(stacks), false, stats).await?;
+        let mut values = sums.into_parts();
+        values.retain(|(stack, value)| *value != 0 && site.accepts_stack(&*symbols, *stack));
         let mut translator = SymbolTranslator::new(&*symbols, go_pgo.is_some());
-        if let Some(TruncatedStacks { whole, cut }) =
-            shown.as_ref().and_then(|paths| paths.truncate_stacks(&*symbols, &sums, &site))
-        {
-            translator.add(&UsedStacks::new(&*symbols, &whole, &CallSite::Everything), None, &mut builder);
-            let mark = builder.intern_truncation_marker();
-            translator.add(&UsedStacks::new(&*symbols, &cut, &CallSite::Everything), Some(mark), &mut builder);
-            charge.resize_to_bytes(builder.memory_bytes()).await;
+        if let Some(go_pgo) = go_pgo {
+            for some in values.chunks(STACKS_PER_CHARGE) {
+                translator.add_leaves(some, go_pgo.locations_max(), &mut builder);
+                charge.resize_to_bytes(builder.memory_bytes()).await;
+            }
         } else {
-            let stacks = UsedStacks::new(&*symbols, &sums, &site);
-            // Reserve memory before writing the stacks. A block stores common stack prefixes once, but pprof lists each stack in full, so
-            // even one partition can need a lot.
-            charge.resize_to_bytes(builder.memory_bytes() + stacks.count_frames() * size_of::<u32>()).await;
-            translator.add(&stacks, None, &mut builder);
+            let truncated = shown.as_ref().and_then(|paths| paths.truncate_stacks(&*symbols, &values));
+            let stacks = truncated.unwrap_or(ExportedStacks { whole: values, cut: Vec::new() });
+            let used = UsedSymbols::new(&*symbols, stacks.whole.iter().chain(&stacks.cut).map(|(stack, _)| *stack));
+            charge.resize_to_bytes(builder.memory_bytes() + used.stacks.len() * STACK_BYTES).await;
+            translator.add(&stacks, &used, &mut builder);
         }
         covered.add(source, &partition, &series_filter, filter).await?;
         yield_to_other_tasks().await;
     }
     builder.merge_time_metadata(covered.coverage);
-    // Encoding needs memory in addition to the builder's tables. The encoded profile is smaller than those tables, so count half of their
-    // size on top against the query's memory limit.
-    charge.resize_to_bytes(builder.memory_bytes() / 2 * 3).await;
-    Ok(if builder.is_empty() { Vec::new() } else { builder.encode(None) })
+    // The profile may be encoded for another process, so that must fit into the query's memory limit too.
+    charge.resize_to_bytes(builder.memory_bytes() + builder.estimate_encoded_bytes()).await;
+    Ok(builder.into())
 }
 
 /// Maximum number of profile ids that are remembered, so that a profile that was split into several series is counted once. Beyond this
@@ -123,112 +122,4 @@ impl CoverageCollector {
         }
         Ok(())
     }
-}
-
-/// Maps the symbol ids of one partition to the ids of a pprof builder. Each symbol is translated when it is first used.
-struct SymbolTranslator<'a> {
-    symbols: &'a dyn SymbolSource,
-    mappings: Vec<Option<MappingRef>>,
-    functions: Vec<Option<u32>>,
-    locations: Vec<Option<u32>>,
-    /// If true, generic Go functions keep their type arguments in their names, because the Go compiler matches PGO profiles by these full
-    /// names.
-    is_for_compiler: bool,
-}
-
-impl<'a> SymbolTranslator<'a> {
-    fn new(symbols: &'a dyn SymbolSource, is_for_compiler: bool) -> Self {
-        Self { symbols, mappings: Vec::new(), functions: Vec::new(), locations: Vec::new(), is_for_compiler }
-    }
-
-    /// Adds the stacks to `builder`. If `leaf` is given, that location is appended to each stack as its innermost frame.
-    fn add(&mut self, stacks: &UsedStacks, leaf: Option<u32>, builder: &mut PprofBuilder) {
-        // pprof lists a stack from its leaf, so the current path grows from the end of this buffer towards its start.
-        let mut path = vec![0; stacks.depth_max() + 1];
-        for node in stacks.nodes() {
-            let mut start = path.len() - node.depth as usize;
-            if node.depth > 0 {
-                path[start] = self.location(node.location, builder);
-            }
-            if node.sum == 0 {
-                continue;
-            }
-            if let Some(leaf) = leaf {
-                start -= 1;
-                path[start] = leaf;
-            }
-            builder.add_sample(&path[start..], node.sum);
-        }
-    }
-
-    fn location(&mut self, location: u32, builder: &mut PprofBuilder) -> u32 {
-        let symbols = self.symbols;
-        self.location_with(location, || symbols.location(location).lines.iter().copied(), builder)
-    }
-
-    fn location_with<I: Iterator<Item = FunctionAndLineNumber>>(
-        &mut self,
-        location: u32,
-        lines: impl FnOnce() -> I,
-        builder: &mut PprofBuilder,
-    ) -> u32 {
-        if let Some(known) = slot(&mut self.locations, location) {
-            return *known;
-        }
-        let view = self.symbols.location(location);
-        let mapping = self.mapping(view.mapping, builder);
-        let lines: Vec<Line> =
-            lines().map(|line| Line { function: self.function(line.function, builder), line: line.line }).collect();
-        let new = builder.intern_location(mapping, view.address, view.is_folded, &lines);
-        *slot(&mut self.locations, location) = Some(new);
-        new
-    }
-
-    fn mapping(&mut self, mapping: u32, builder: &mut PprofBuilder) -> MappingRef {
-        if let Some(known) = slot(&mut self.mappings, mapping) {
-            return *known;
-        }
-        let view = self.symbols.mapping(mapping);
-        let new = builder.intern_mapping(MappingDescriptor {
-            memory_start: view.memory_start,
-            memory_limit: view.memory_limit,
-            file_offset: view.file_offset,
-            filename: view.filename,
-            build_id: view.build_id,
-            has_functions: view.has_functions,
-            has_filenames: view.has_filenames,
-            has_line_numbers: view.has_line_numbers,
-            has_inline_frames: view.has_inline_frames,
-        });
-        *slot(&mut self.mappings, mapping) = Some(new);
-        new
-    }
-
-    fn function(&mut self, function: u32, builder: &mut PprofBuilder) -> u32 {
-        if let Some(known) = slot(&mut self.functions, function) {
-            return *known;
-        }
-        let view = self.symbols.function(function);
-        let (name, system_name) = match is_go_generic_instantiation(view.name, view.system_name) {
-            true if self.is_for_compiler => (view.system_name, view.system_name),
-            true => (view.name, view.name),
-            false => (view.name, view.system_name),
-        };
-        let new = builder.intern_function(FunctionToIntern {
-            name,
-            system_name,
-            filename: view.filename,
-            start_line: view.start_line,
-        });
-        *slot(&mut self.functions, function) = Some(new);
-        new
-    }
-}
-
-fn slot<T: Copy>(slots: &mut Vec<Option<T>>, id: u32) -> &mut Option<T> {
-    let id = id as usize;
-    if slots.len() <= id {
-        slots.resize(id + 1, None);
-    }
-    &mut slots[id]
 }

@@ -6,12 +6,13 @@
 mod source;
 mod table;
 mod snapshot;
-mod interner;
 mod append;
+mod used;
 
-pub use flamelake_pprof::unsymbolised_frame_name;
+pub use flamelake_pprof::{Interner, is_same_text, unsymbolised_frame_name};
 pub use snapshot::SymbolTableSnapshot;
 pub use source::{
     FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolDetailLevel, SymbolSource, SymbolTableId,
 };
 pub use table::{ProfileFingerprints, SymbolTable, UNSYMBOLISED_BUILD_IDS_MAX};
+pub use used::{UsedStack, UsedSymbols};

@@ -10,12 +10,11 @@ mod fingerprint;
 use std::ops::Range;
 
 use flamelake_pprof::frame::{Line, Mapping, ProfileFrame};
-use flamelake_pprof::unsymbolised_frame_name;
+use flamelake_pprof::{Interner, is_same_text, unsymbolised_frame_name};
 
 use self::children::{ChildIndex, Edge};
 pub use self::fingerprint::ProfileFingerprints;
 use self::fingerprint::{Fingerprint, FingerprintIndex};
-use crate::interner::Interner;
 use crate::snapshot::{FunctionNode, FunctionRow, LocationRow, MappingRow, Rows, StackNode};
 use crate::{FunctionAndLineNumber, SymbolTableSnapshot};
 
@@ -251,7 +250,7 @@ impl Index {
 
     fn string(&mut self, rows: &mut Rows, text: &str) -> u32 {
         let hash = self.strings.hash(text);
-        self.strings.find(hash, |id| rows.string(id) == text).unwrap_or_else(|| {
+        self.strings.find(hash, |id| is_same_text(rows.string(id), text)).unwrap_or_else(|| {
             let span = rows.text.push(text);
             let id = rows.strings.push(span);
             self.strings.insert(hash, id);

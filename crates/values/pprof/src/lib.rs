@@ -36,7 +36,9 @@ mod series_labels;
 mod write;
 pub mod repairing_prost;
 mod merge;
-mod sum;
+mod interner;
+mod stack_tree;
+mod partial;
 mod coverage;
 mod truncate;
 mod tables;
@@ -49,13 +51,16 @@ pub use decoder::{ProfileDecoder, ProfileStats};
 pub use error::{DecodeError, RejectReason};
 pub use flamelake_frame_names::unnamed_frame::unsymbolised_frame_name;
 pub use go_fixes::is_go_generic_instantiation;
+pub use interner::{Interner, is_same_text};
 pub use language::Language;
 pub use merge::{
-    FunctionToIntern, LABEL_MARKER_FUNCTION_NAME, MappingDescriptor, MappingRef, PprofBuilder, PprofMetadata,
+    FunctionToIntern, GoPgoOptions, LABEL_MARKER_FUNCTION_NAME, MappingDescriptor, MappingRef, PprofBuilder,
+    PprofMetadata,
 };
+pub use partial::PartialProfile;
 pub use series_labels::{intern_series_labels, series_fingerprint, series_labels};
 pub use split::{GroupLabel, SameLabelSampleGroup, SamplesGroupedByLabels};
-pub use sum::PprofMerger;
+pub use stack_tree::EMPTY_STACK;
 pub use tables::{
     FunctionId, FunctionRow, LocationId, MappingId, MappingRow, ProfileHeader, ProfileTables, ProfileTablesBuilder,
     SymbolFlags,

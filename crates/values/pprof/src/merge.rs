@@ -11,14 +11,15 @@
 use flamelake_call_tree::tree::Tree;
 use flamelake_model::text_repair::repair_text;
 use flamelake_model::{ProfileType, TimestampMs};
-use flamelake_query_model::query::kind::GoPgoOptions;
-use hashbrown::{HashMap, HashTable};
+use hashbrown::HashMap;
 
 use crate::coverage::ProfileTimeMetadata;
 use crate::error::DecodeError;
 use crate::frame::{Function, Line, Location, Mapping, StringRef, StringTable};
 use crate::id_map::{ABSENT, IdMap};
+use crate::interner::Interner;
 use crate::scan::ScannedProfile;
+use crate::stack_tree::StackTree;
 use crate::unsymbolised_frame_name;
 
 type State = foldhash::fast::RandomState;
@@ -27,6 +28,22 @@ const PAGE: u64 = 4096;
 
 /// The function name that identifies the locations created by [`PprofBuilder::intern_label_as_location`].
 pub const LABEL_MARKER_FUNCTION_NAME: &str = "\0label";
+
+/// Options for trimming a pprof result for Go's profile-guided optimisation (PGO), from `StackTraceSelector.go_pgo`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct GoPgoOptions {
+    /// Number of locations to keep at the leaf end of each stack; 0 = all.
+    pub keep_locations: u32,
+    /// If true, clears the line number of each leaf, so that samples in the same callee are merged.
+    pub aggregate_callees: bool,
+}
+
+impl GoPgoOptions {
+    /// The maximum number of locations in a stack.
+    pub fn locations_max(self) -> usize {
+        if self.keep_locations == 0 { usize::MAX } else { self.keep_locations as usize }
+    }
+}
 
 /// A mapping to intern. The fields are those of pprof.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -112,18 +129,14 @@ pub struct PprofBuilder {
     pub(crate) functions: Vec<Function>,
     pub(crate) locations: Vec<Location>,
     pub(crate) lines: Vec<Line>,
-    pub(crate) stack_locations: Vec<u32>,
-    pub(crate) stack_ends: Vec<u32>,
-    pub(crate) values: Vec<i64>,
-    string_index: HashTable<u32>,
+    pub(crate) tree: StackTree,
+    string_index: Interner,
     mapping_index: HashMap<(u64, u64, StringRef), u32, State>,
-    function_index: HashMap<Function, u32, State>,
-    location_index: HashTable<u32>,
-    stack_index: HashTable<u32>,
+    function_index: Interner,
+    location_index: Interner,
     go_pgo: Option<GoPgoOptions>,
     /// Maps a leaf location to a copy of it that has no line number. It caches the results of the method `callee`.
     callees: HashMap<u32, u32, State>,
-    state: State,
     coverage: ProfileTimeMetadata,
 }
 
@@ -141,7 +154,7 @@ impl PprofBuilder {
     /// Creates an empty builder.
     pub fn new() -> Self {
         let mut builder = Self::default();
-        builder.string("");
+        builder.strings.push("");
         builder
     }
 
@@ -152,20 +165,20 @@ impl PprofBuilder {
 
     /// Whether the builder has no samples.
     pub fn is_empty(&self) -> bool {
-        self.values.is_empty()
+        self.tree.values.iter().all(|value| *value == 0)
     }
 
     /// Number of distinct stacks.
     pub fn sample_count(&self) -> usize {
-        self.values.len()
+        self.tree.values.iter().filter(|value| **value != 0).count()
     }
 
     /// Returns the samples as a tree of function names. Inlined functions are frames like any other.
     pub fn to_call_tree(&self) -> Tree {
         let mut tree = Tree::new();
-        for (sample, value) in self.values.iter().enumerate() {
-            let locations = self.stack(sample).iter().rev();
-            let lines = locations.flat_map(|location| self.location_lines(*location).iter().rev());
+        for (stack, value) in (0..).zip(&self.tree.values).filter(|(_, value)| **value != 0) {
+            let locations: Vec<u32> = self.tree.list_locations(stack).collect();
+            let lines = locations.iter().rev().flat_map(|location| self.location_lines(*location).iter().rev());
             tree.add(lines.map(|line| self.strings.get(self.functions[line.function as usize].name)), *value);
         }
         tree
@@ -174,14 +187,9 @@ impl PprofBuilder {
     /// The bytes of memory that the builder uses. The spare capacity of its vectors is not counted, because memory that was never written
     /// is not resident.
     pub fn memory_bytes(&self) -> usize {
-        let rows = size_of_val(&self.functions[..])
-            + size_of_val(&self.locations[..])
-            + size_of_val(&self.lines[..])
-            + size_of_val(&self.stack_locations[..])
-            + size_of_val(&self.stack_ends[..])
-            + size_of_val(&self.values[..]);
-        let indexes = [&self.string_index, &self.location_index, &self.stack_index].map(HashTable::allocation_size);
-        rows + self.strings.memory_bytes() + self.function_index.allocation_size() + indexes.iter().sum::<usize>()
+        let rows = size_of_val(&self.functions[..]) + size_of_val(&self.locations[..]) + size_of_val(&self.lines[..]);
+        let indexes = [&self.string_index, &self.function_index, &self.location_index].map(Interner::memory_bytes);
+        rows + self.strings.memory_bytes() + self.tree.memory_bytes() + indexes.iter().sum::<usize>()
     }
 
     /// Interns a mapping.
@@ -213,18 +221,12 @@ impl PprofBuilder {
 
     /// Interns a function and returns its index for [`Line::function`].
     pub fn intern_function(&mut self, parts: FunctionToIntern<'_>) -> u32 {
-        let function = Function {
-            name: self.string(parts.name),
-            system_name: self.string(parts.system_name),
-            filename: self.string(parts.filename),
-            start_line: parts.start_line,
-        };
-        let new = self.functions.len() as u32;
-        let index = *self.function_index.entry(function).or_insert(new);
-        if index == new {
-            self.functions.push(function);
-        }
-        index
+        let name = self.string(parts.name);
+        // Most functions have no separate system name, and then both fields are the same slice.
+        let is_plain = std::ptr::eq(parts.name, parts.system_name);
+        let system_name = if is_plain { name } else { self.string(parts.system_name) };
+        let filename = self.string(parts.filename);
+        self.intern_numbered_function(Function { name, system_name, filename, start_line: parts.start_line })
     }
 
     /// Interns a location. `lines` starts with the innermost inlined function.
@@ -270,13 +272,51 @@ impl PprofBuilder {
             return;
         }
         assert!(stack.iter().all(|at| (*at as usize) < self.locations.len()), "locations come from this builder");
-        let Some(go_pgo) = self.go_pgo else { return self.add(stack, value) };
-        let keep = if go_pgo.keep_locations == 0 { stack.len() } else { go_pgo.keep_locations as usize };
-        let mut shaped = stack[..keep.min(stack.len())].to_vec();
-        if let Some(leaf) = shaped.first_mut().filter(|_| go_pgo.aggregate_callees) {
-            *leaf = self.callee(*leaf);
+        let stack = match self.go_pgo {
+            Some(go_pgo) => self.intern_stack_for_pgo(stack, go_pgo),
+            None => self.tree.intern_path(stack),
+        };
+        self.tree.add_value(stack, value);
+    }
+
+    /// Returns the id of the stack that extends `parent` by one location at its leaf end. Start with
+    /// [`EMPTY_STACK`](crate::EMPTY_STACK). Such stacks are not trimmed for profile-guided optimisation.
+    #[inline]
+    pub fn intern_stack(&mut self, parent: u32, location: u32) -> u32 {
+        self.tree.intern_child(parent, location)
+    }
+
+    /// Adds to the value of a stack from [`intern_stack`](Self::intern_stack).
+    #[inline]
+    pub fn add_to_stack(&mut self, stack: u32, value: i64) {
+        self.tree.add_value(stack, value);
+    }
+
+    /// Adds the samples of another builder, without trimming them again. Each of its symbols and stacks is looked up once.
+    pub fn merge(&mut self, other: &Self) {
+        self.coverage.add(other.coverage);
+        let strings: Vec<StringRef> = other.strings.iter().map(|text| self.string(text)).collect();
+        let mut functions = Vec::with_capacity(other.functions.len());
+        for function in &other.functions {
+            functions.push(self.intern_numbered_function(Function {
+                name: strings[function.name as usize],
+                system_name: strings[function.system_name as usize],
+                filename: strings[function.filename as usize],
+                start_line: function.start_line,
+            }));
         }
-        self.add(&shaped, value);
+        let mappings: Vec<MappingRef> =
+            other.mappings.iter().map(|mapping| self.intern_mapping(other.describe_mapping(mapping))).collect();
+        let mut locations = Vec::with_capacity(other.locations.len());
+        let mut lines = Vec::new();
+        for (id, location) in (0..).zip(&other.locations) {
+            let translate = |line: &Line| Line { function: functions[line.function as usize], line: line.line };
+            lines.clear();
+            lines.extend(other.location_lines(id).iter().map(translate));
+            let mapping = mappings[location.mapping as usize];
+            locations.push(self.intern_location(mapping, location.address, location.is_folded, &lines));
+        }
+        self.tree.merge(&other.tree, &locations);
     }
 
     /// Merges a pprof with one value column, such as the output of another builder. Empty input is an empty profile.
@@ -315,19 +355,9 @@ impl PprofBuilder {
         }
     }
 
-    /// Removes all samples and returns their stack locations, stack ends and values.
-    pub(crate) fn take_samples(&mut self) -> (Vec<u32>, Vec<u32>, Vec<i64>) {
-        self.stack_index.clear();
-        (
-            std::mem::take(&mut self.stack_locations),
-            std::mem::take(&mut self.stack_ends),
-            std::mem::take(&mut self.values),
-        )
-    }
-
-    /// Location indexes of a sample, leaf first.
-    pub(crate) fn stack(&self, sample: usize) -> &[u32] {
-        stack_at(&self.stack_locations, &self.stack_ends, sample as u32)
+    /// Whether any location lacks a function.
+    pub fn has_unsymbolised_locations(&self) -> bool {
+        self.locations.iter().any(|location| location.lines_start == location.lines_end)
     }
 
     /// Lines of a location, innermost first.
@@ -338,57 +368,65 @@ impl PprofBuilder {
 
     /// Interns a string and returns its index.
     pub(crate) fn string(&mut self, text: &str) -> StringRef {
-        let strings = &self.strings;
-        let state = &self.state;
-        let hash = |text: &str| std::hash::BuildHasher::hash_one(state, text);
-        let is_same = |at: &u32| strings.get(*at) == text;
-        let new = strings.len() as u32;
-        let at = *self.string_index.entry(hash(text), is_same, |at| hash(strings.get(*at))).or_insert(new).get();
-        if at == new {
-            self.strings.push(text);
+        if text.is_empty() {
+            return 0;
         }
-        at
+        let hash = self.string_index.hash(text);
+        self.string_index.find(hash, |at| self.strings.get(at) == text).unwrap_or_else(|| {
+            let new = self.strings.push(text);
+            self.string_index.insert(hash, new);
+            new
+        })
     }
 
-    /// Adds a sample with exactly this stack. Unlike `add_sample`, it never shortens the stack for profile-guided optimisation (PGO).
-    pub(crate) fn add(&mut self, stack: &[u32], value: i64) {
-        let locations = &self.stack_locations;
-        let ends = &self.stack_ends;
-        let state = &self.state;
-        let hash = |stack: &[u32]| std::hash::BuildHasher::hash_one(state, stack);
-        let is_same = |at: &u32| stack_at(locations, ends, *at) == stack;
-        let rehash = |at: &u32| hash(stack_at(locations, ends, *at));
-        let new = self.values.len() as u32;
-        let at = *self.stack_index.entry(hash(stack), is_same, rehash).or_insert(new).get();
-        if at == new {
-            self.stack_locations.extend_from_slice(stack);
-            self.stack_ends.push(self.stack_locations.len() as u32);
-            self.values.push(0);
+    fn describe_mapping(&self, mapping: &Mapping) -> MappingDescriptor<'_> {
+        MappingDescriptor {
+            memory_start: mapping.memory_start,
+            memory_limit: mapping.memory_limit,
+            file_offset: mapping.file_offset,
+            filename: self.strings.get(mapping.filename),
+            build_id: self.strings.get(mapping.build_id),
+            has_functions: mapping.has_functions,
+            has_filenames: mapping.has_filenames,
+            has_line_numbers: mapping.has_line_numbers,
+            has_inline_frames: mapping.has_inline_frames,
         }
-        let sum = &mut self.values[at as usize];
-        *sum = sum.wrapping_add(value);
+    }
+
+    fn intern_stack_for_pgo(&mut self, stack: &[u32], go_pgo: GoPgoOptions) -> u32 {
+        let mut trimmed = stack[..go_pgo.locations_max().min(stack.len())].to_vec();
+        if let Some(leaf) = trimmed.first_mut().filter(|_| go_pgo.aggregate_callees) {
+            *leaf = self.callee(*leaf);
+        }
+        self.tree.intern_path(&trimmed)
+    }
+
+    fn intern_numbered_function(&mut self, function: Function) -> u32 {
+        let hash = self.function_index.hash(function);
+        self.function_index.find(hash, |at| self.functions[at as usize] == function).unwrap_or_else(|| {
+            let new = self.functions.len() as u32;
+            self.functions.push(function);
+            self.function_index.insert(hash, new);
+            new
+        })
     }
 
     fn intern_numbered_location(&mut self, mapping: u32, address: u64, is_folded: bool, lines: &[Line]) -> u32 {
-        let all = &self.locations;
-        let all_lines = &self.lines;
-        let state = &self.state;
-        let key = |at: u32| {
-            let l = &all[at as usize];
-            (l.mapping, l.address, l.is_folded, &all_lines[l.lines_start as usize..l.lines_end as usize])
+        let hash = self.location_index.hash((mapping, address, is_folded, lines));
+        let is_same = |at: u32| {
+            let known = &self.locations[at as usize];
+            (known.mapping, known.address, known.is_folded) == (mapping, address, is_folded)
+                && self.location_lines(at) == lines
         };
-        let wanted = (mapping, address, is_folded, lines);
-        let hash = |key: (u32, u64, bool, &[Line])| std::hash::BuildHasher::hash_one(state, key);
-        let new = all.len() as u32;
-        let entry = self.location_index.entry(hash(wanted), |at| key(*at) == wanted, |at| hash(key(*at)));
-        let at = *entry.or_insert(new).get();
-        if at == new {
+        self.location_index.find(hash, is_same).unwrap_or_else(|| {
+            let new = self.locations.len() as u32;
             let lines_start = self.lines.len() as u32;
             self.lines.extend_from_slice(lines);
             let lines_end = self.lines.len() as u32;
             self.locations.push(Location { mapping, address, is_folded, lines_start, lines_end });
-        }
-        at
+            self.location_index.insert(hash, new);
+            new
+        })
     }
 
     /// Returns a copy of a location that identifies its innermost function, but not the line in that function. The line number and the
@@ -407,12 +445,6 @@ impl PprofBuilder {
         self.callees.insert(location, callee);
         callee
     }
-}
-
-fn stack_at<'a>(locations: &'a [u32], ends: &[u32], at: u32) -> &'a [u32] {
-    let at = at as usize;
-    let start = if at == 0 { 0 } else { ends[at - 1] as usize };
-    &locations[start..ends[at] as usize]
 }
 
 /// The state of merging one pprof into a builder.

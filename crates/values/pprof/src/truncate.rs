@@ -4,10 +4,9 @@
 //! As in a flame graph, a node is a path of function names, including inlined ones, and its weight is its total. The threshold is also the
 //! same: the total of the n-th heaviest node. All nodes that tie with it are kept.
 
-use hashbrown::HashMap;
-
-use crate::frame::Line;
+use crate::frame::{Line, Location};
 use crate::merge::{FunctionToIntern, MappingDescriptor, MappingRef, PprofBuilder};
+use crate::stack_tree::{EMPTY_STACK, StackTree};
 
 const OTHER: &str = "other";
 /// The file name of a placeholder mapping that marks truncated stacks. When a server cuts off the end of a stack to answer a query, it puts
@@ -33,55 +32,39 @@ pub struct FlameGraphCutoff {
 pub struct SamplesDifferFromFlameGraph;
 
 /// A tree of function names with the total of each node. Node 0 is the root, and parents come before their children.
-///
-/// Consecutive samples share most of their callers, so each sample is recorded by how it differs from the one before it.
 struct Paths {
-    parents: Vec<u32>,
     totals: Vec<i64>,
-    /// For each sample, the number of locations at the root end of its stack that are the same as in the previous sample.
-    shared: Vec<u32>,
-    /// The tree node of each location in each sample's stack, concatenated. Locations that a stack shares with the previous sample's stack
-    /// are left out. A location with inlined functions has several nodes, and only the innermost is listed.
-    ends: Vec<u32>,
+    parents: Vec<u32>,
+    /// The node of each stack that a sample uses. A location with inlined functions has several nodes, and this is the innermost.
+    of_stacks: Vec<u32>,
 }
 
 impl Paths {
     fn of(builder: &PprofBuilder) -> Self {
-        let mut children: HashMap<(u32, u32), u32, foldhash::fast::RandomState> = HashMap::default();
-        let mut parents = vec![0_u32];
-        let mut totals = vec![0_i128];
-        let mut shared = Vec::new();
-        let mut ends = Vec::new();
-        let mut path = Vec::new();
-        let mut before = &[][..];
-        for (sample, value) in builder.values.iter().enumerate() {
-            let stack = builder.stack(sample);
-            path.truncate(stack.iter().rev().zip(before.iter().rev()).take_while(|(own, other)| own == other).count());
-            shared.push(path.len() as u32);
-            let mut node = path.last().copied().unwrap_or(0);
-            for location in stack.iter().rev().skip(path.len()) {
-                for line in builder.location_lines(*location).iter().rev() {
-                    let parent = node;
-                    let name = builder.functions[line.function as usize].name;
-                    let new = parents.len() as u32;
-                    node = *children.entry((parent, name)).or_insert(new);
-                    if node == new {
-                        parents.push(parent);
-                        totals.push(0);
-                    }
-                }
-                path.push(node);
-                ends.push(node);
+        let tree = &builder.tree;
+        // In this tree, the ids of names take the place of locations.
+        let mut names = StackTree::default();
+        let mut of_stacks = vec![EMPTY_STACK; tree.stacks.len()];
+        let is_used = tree.mark_used();
+        for (id, stack) in tree.stacks.iter().enumerate().skip(1).filter(|(id, _)| is_used[*id]) {
+            let mut node = of_stacks[stack.parent as usize];
+            for line in builder.location_lines(stack.location).iter().rev() {
+                node = names.intern_child(node, builder.functions[line.function as usize].name);
             }
-            totals[node as usize] += i128::from(*value);
-            before = stack;
+            of_stacks[id] = node;
+        }
+        let parents: Vec<u32> = names.stacks.iter().map(|node| node.parent).collect();
+        drop(names);
+        let mut totals = vec![0_i128; parents.len()];
+        for (node, value) in of_stacks.iter().zip(&tree.values) {
+            totals[*node as usize] += i128::from(*value);
         }
         // Children come after their parents, so one backward pass turns self values into totals.
         for node in (1..parents.len()).rev() {
             totals[parents[node] as usize] += totals[node];
         }
         let totals = totals.into_iter().map(|total| total.clamp(i64::MIN.into(), i64::MAX.into()) as i64).collect();
-        Self { parents, totals, shared, ends }
+        Self { totals, parents, of_stacks }
     }
 
     /// The smallest total that a node needs to be kept. `None` if the tree has at most `max_nodes`
@@ -95,23 +78,13 @@ impl Paths {
         Some(*least)
     }
 
-    /// Returns, for each sample, how many locations of its stack to keep, counted from the root. The stack is cut before the first location
-    /// whose call tree node has a total below `least`.
-    fn kept_locations(&self, builder: &PprofBuilder, least: i64) -> Vec<usize> {
+    /// Says for each node whether it and all its callers have a total of at least `least`.
+    fn mark_kept(&self, least: i64) -> Vec<bool> {
         let mut is_kept = vec![true; self.parents.len()];
         for node in 1..self.parents.len() {
             is_kept[node] = is_kept[self.parents[node] as usize] && self.totals[node] >= least;
         }
-        let mut ends = self.ends.iter();
-        let mut path = Vec::new();
-        let count = |(sample, shared): (usize, &u32)| {
-            path.truncate(*shared as usize);
-            path.extend(
-                ends.by_ref().take(builder.stack(sample).len() - path.len()).map(|node| is_kept[*node as usize]),
-            );
-            path.partition_point(|is_kept| *is_kept)
-        };
-        self.shared.iter().enumerate().map(count).collect()
+        is_kept
     }
 }
 
@@ -123,7 +96,7 @@ impl PprofBuilder {
         }
         let paths = Paths::of(self);
         if let Some(least) = paths.threshold(max_nodes) {
-            self.keep(paths, least);
+            self.keep(&paths, least);
         }
     }
 
@@ -166,31 +139,36 @@ impl PprofBuilder {
         if !is_same {
             return Err(SamplesDifferFromFlameGraph);
         }
-        self.keep(paths, flame_graph.threshold);
+        self.keep(&paths, flame_graph.threshold);
         Ok(())
     }
 
     /// Truncates each stack at the first call tree node whose total is below `least`. A location named `other` replaces the removed part.
     /// It also replaces the placeholder leaf of a stack that was truncated earlier.
-    fn keep(&mut self, paths: Paths, least: i64) {
-        let kept = paths.kept_locations(self, least);
-        drop(paths);
-        let (locations, ends, values) = self.take_samples();
-        let mut other = None;
-        let mut start = 0;
-        let mut stack = Vec::new();
-        for ((end, value), kept) in ends.into_iter().map(|end| end as usize).zip(values).zip(kept) {
-            let whole = &locations[start..end];
-            let is_marked =
-                whole.first().is_some_and(|leaf| self.is_truncation_marker(self.locations[*leaf as usize].mapping));
-            let kept = kept.min(whole.len() - usize::from(is_marked));
-            stack.clear();
-            if kept < whole.len() {
-                stack.push(*other.get_or_insert_with(|| self.other_location()));
+    fn keep(&mut self, paths: &Paths, least: i64) {
+        let is_kept = paths.mark_kept(least);
+        let is_marker = |location: &Location| {
+            location.lines_start == location.lines_end && self.is_truncation_marker(location.mapping)
+        };
+        let markers: Vec<bool> = self.locations.iter().map(is_marker).collect();
+        // For each stack, its longest prefix that is kept, and the sum of the samples that are cut off below it.
+        let mut prefixes = vec![EMPTY_STACK; self.tree.stacks.len()];
+        let mut cut_values = vec![0_i64; self.tree.stacks.len()];
+        for (id, stack) in self.tree.stacks.iter().enumerate().skip(1) {
+            let above = prefixes[stack.parent as usize];
+            if above == stack.parent && is_kept[paths.of_stacks[id] as usize] && !markers[stack.location as usize] {
+                prefixes[id] = id as u32;
+            } else {
+                prefixes[id] = above;
+                let value = std::mem::take(&mut self.tree.values[id]);
+                cut_values[above as usize] = cut_values[above as usize].wrapping_add(value);
             }
-            stack.extend_from_slice(&whole[whole.len() - kept..]);
-            self.add(&stack, value);
-            start = end;
+        }
+        let mut other = None;
+        for (prefix, value) in (0..).zip(cut_values).filter(|(_, value)| *value != 0) {
+            let other = *other.get_or_insert_with(|| self.other_location());
+            let stack = self.tree.intern_child(prefix, other);
+            self.tree.add_value(stack, value);
         }
     }
 

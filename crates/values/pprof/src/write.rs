@@ -3,18 +3,28 @@
 
 use std::ops::Range;
 
-use flamelake_model::varint::{VarintWriter, put_varint};
+use flamelake_model::varint::put_varint;
 
 use crate::coverage::ProfileTimeMetadata;
 use crate::id_map::ABSENT;
 use crate::merge::{PprofBuilder, PprofMetadata};
 use crate::reader::{ProtobufErrorMessage, ProtobufReader};
+use crate::stack_tree::EMPTY_STACK;
+
+/// The estimated encoded size of a sample without its stack, of a location without its lines, of a line, and of a function.
+const ROW_BYTES: usize = 14;
 
 impl PprofBuilder {
     /// Encodes the samples as an uncompressed pprof message, which is empty if there are no samples. Pass `meta` for a final query result.
     /// Pass `None` for a partial result, which another builder will read with [`merge_encoded`](Self::merge_encoded).
     pub fn encode(&self, meta: Option<&PprofMetadata>) -> Vec<u8> {
         if self.is_empty() { Vec::new() } else { Writer::new(self).write(meta) }
+    }
+
+    /// Estimates the size of the result of [`encode`](Self::encode). Deep stacks make it much larger than the builder.
+    pub fn estimate_encoded_bytes(&self) -> usize {
+        let rows = self.sample_count() + self.locations.len() + self.lines.len() + self.functions.len();
+        self.tree.count_frames() * varint_bytes(self.locations.len()) + rows * ROW_BYTES + self.strings.memory_bytes()
     }
 }
 
@@ -144,6 +154,8 @@ fn put_meta<'a>(out: &mut Vec<u8>, meta: &'a PprofMetadata, mut add_text: impl F
 /// map to [`ABSENT`].
 struct Writer<'a> {
     builder: &'a PprofBuilder,
+    /// The samples and their callers, in preorder.
+    stacks: Vec<u32>,
     locations: Vec<u32>,
     functions: Vec<u32>,
     mappings: Vec<u32>,
@@ -156,19 +168,21 @@ struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     fn new(builder: &'a PprofBuilder) -> Self {
+        let is_used = builder.tree.mark_used();
         let mut writer = Self {
             builder,
+            stacks: builder.tree.list_in_preorder(&is_used),
             locations: vec![ABSENT; builder.locations.len()],
             functions: vec![ABSENT; builder.functions.len()],
             mappings: vec![ABSENT; builder.mappings.len()],
             strings: vec![ABSENT; builder.strings.len()],
             table: vec![""],
-            out: Vec::with_capacity(builder.stack_locations.len() * 2 + builder.locations.len() * 24),
+            out: Vec::with_capacity(builder.estimate_encoded_bytes()),
             scratch: Vec::new(),
             inner: Vec::new(),
         };
-        for at in &builder.stack_locations {
-            writer.locations[*at as usize] = 0;
+        for (stack, _) in builder.tree.stacks.iter().zip(is_used).skip(1).filter(|(_, is_used)| *is_used) {
+            writer.locations[stack.location as usize] = 0;
         }
         for at in (0..builder.locations.len()).filter(|at| writer.locations[*at] == 0) {
             writer.mappings[builder.locations[at].mapping as usize] = 0;
@@ -200,21 +214,28 @@ impl<'a> Writer<'a> {
         self.out
     }
 
+    /// Writes the samples in preorder. The ids of shared callers are then encoded once, and copied into each sample.
     fn samples(&mut self) {
-        for (sample, value) in self.builder.values.iter().enumerate() {
-            self.scratch.clear();
-            self.inner.clear();
-            let ids = self.builder.stack(sample).iter().map(|at| self.locations[*at as usize]);
-            VarintWriter::append(&mut self.inner, |out| {
-                for id in ids {
-                    out.put_branchless(id.into());
-                }
-            });
-            put_bytes(&mut self.scratch, 1, &self.inner);
-            self.inner.clear();
-            put_varint(&mut self.inner, *value as u64);
-            put_bytes(&mut self.scratch, 2, &self.inner);
-            put_bytes(&mut self.out, 2, &self.scratch);
+        let tree = &self.builder.tree;
+        let mut path = EncodedPath::default();
+        for &id in &self.stacks {
+            if id != EMPTY_STACK {
+                let stack = tree.stacks[id as usize];
+                path.return_to(stack.parent);
+                path.enter(id, self.locations[stack.location as usize]);
+            }
+            let value = tree.values[id as usize] as u64;
+            if value == 0 {
+                continue;
+            }
+            let ids = path.bytes();
+            let value_bytes = varint_bytes(value as usize);
+            // Each of the two fields has a tag of one byte, and the length of the value is one more byte.
+            let sample_bytes = 1 + varint_bytes(ids.len()) + ids.len() + 2 + value_bytes;
+            put_field_head(&mut self.out, 2, sample_bytes);
+            put_bytes(&mut self.out, 1, ids);
+            put_field_head(&mut self.out, 2, value_bytes);
+            put_varint(&mut self.out, value);
         }
     }
 
@@ -312,6 +333,43 @@ impl<'a> Writer<'a> {
     }
 }
 
+/// The location ids of the current stack, as varints. pprof lists the leaf first, so they grow from the end of the buffer towards its start.
+#[derive(Default)]
+struct EncodedPath {
+    buffer: Vec<u8>,
+    /// The stacks from the outermost caller to the current one, each with the length of its encoded ids.
+    open: Vec<(u32, usize)>,
+}
+
+impl EncodedPath {
+    fn return_to(&mut self, stack: u32) {
+        while self.open.pop_if(|(last, _)| *last != stack).is_some() {}
+    }
+
+    fn enter(&mut self, stack: u32, location_id: u32) {
+        let added = varint_bytes(location_id as usize);
+        let length = self.bytes().len() + added;
+        if length > self.buffer.len() {
+            self.buffer.splice(0..0, std::iter::repeat_n(0, length));
+        }
+        let start = self.buffer.len() - length;
+        for (at, byte) in self.buffer[start..start + added].iter_mut().enumerate() {
+            let continues = if at + 1 < added { 0x80 } else { 0 };
+            *byte = ((location_id >> (7 * at)) as u8 & 0x7f) | continues;
+        }
+        self.open.push((stack, length));
+    }
+
+    fn bytes(&self) -> &[u8] {
+        let length = self.open.last().map_or(0, |(_, length)| *length);
+        &self.buffer[self.buffer.len() - length..]
+    }
+}
+
+fn varint_bytes(number: usize) -> usize {
+    prost::encoding::encoded_len_varint(number as u64)
+}
+
 /// Assigns consecutive ids from 1 to the entries that are not [`ABSENT`].
 fn assign_ids(used: &mut [u32]) {
     let mut next = 0;
@@ -331,7 +389,12 @@ pub(crate) fn put_int(out: &mut Vec<u8>, field: u32, value: u64) {
 
 /// Writes a length-delimited field.
 pub(crate) fn put_bytes(out: &mut Vec<u8>, field: u32, bytes: &[u8]) {
-    put_varint(out, u64::from(field) << 3 | 2);
-    put_varint(out, bytes.len() as u64);
+    put_field_head(out, field, bytes.len());
     out.extend_from_slice(bytes);
+}
+
+/// Writes the tag and the length of a length-delimited field.
+fn put_field_head(out: &mut Vec<u8>, field: u32, length: usize) {
+    put_varint(out, u64::from(field) << 3 | 2);
+    put_varint(out, length as u64);
 }

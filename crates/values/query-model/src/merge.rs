@@ -9,32 +9,20 @@
 
 use flamelake_call_tree::top_k::SumSet;
 use flamelake_model::StatusError;
+use flamelake_pprof::PartialProfile;
 
 use crate::query::{Merging, PartialAnswer, PartialResult, Query, QueryStats};
-pub use crate::result_limits::{ResultSizeLimits, estimate_pprof_merge_bytes};
-
-/// Sums encoded profiles. This crate cannot parse pprof, so the caller supplies the implementation.
-pub trait PprofAccumulator: Default {
-    /// Adds the samples of one profile. The error explains why the bytes are invalid.
-    fn add(&mut self, profile: &[u8]) -> Result<(), String>;
-    /// Encodes the sum as one profile. Empty if it has no samples.
-    fn encode(&self) -> Vec<u8>;
-    /// Memory that the sum uses.
-    fn memory_bytes(&self) -> usize;
-}
+pub use crate::result_limits::ResultSizeLimits;
 
 /// Merges the partial results of one query, in any order. Merging trees and profiles is CPU-heavy, so keep it off the I/O threads.
 #[derive(Debug)]
-pub struct QueryResultMerger<P> {
+pub struct QueryResultMerger {
     result: PartialResult,
-    /// The sum of the pprof profiles. It is created only when a second profile arrives. Until then the first profile stays encoded in
-    /// `result`, because many queries get only one.
-    profiles: Option<P>,
     stats: QueryStats,
     bounds: ResultSizeLimits,
 }
 
-impl<P: PprofAccumulator> QueryResultMerger<P> {
+impl QueryResultMerger {
     /// Creates a merger with an empty result. The size limits of the result are derived from `memory_limit`, in bytes.
     pub fn new(query: &Query, memory_limit: u64) -> Self {
         Self::with_size_limits(query, ResultSizeLimits::for_memory_limit(memory_limit))
@@ -43,38 +31,40 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
     /// Like [`new`](Self::new), but the caller sets the size limits of the result.
     pub(crate) fn with_size_limits(query: &Query, size_limits: ResultSizeLimits) -> Self {
         let result = query.kind.empty_result(&size_limits);
-        Self { result, profiles: None, stats: QueryStats::default(), bounds: size_limits }
+        Self { result, stats: QueryStats::default(), bounds: size_limits }
     }
 
     /// Merges a partial result. Fails with `internal` if it belongs to another kind of query, and with `resource_exhausted` if the result
     /// exceeds a size limit.
     pub fn add(&mut self, answer: PartialAnswer) -> Result<(), StatusError> {
         self.stats.merge(answer.stats);
-        let mut add_profile = |first: &mut Vec<u8>, part| {
-            add_profile(first, &mut self.profiles, part).map_err(|why| {
-                StatusError::internal(format!("internal error: the query failed because one part of its result could not be merged as a pprof profile; please report this. Cause: {why}"))
-            })
-        };
-        self.result.merge(answer.result, &mut Merging { limits: &self.bounds, add_profile: &mut add_profile })?;
+        self.result.merge(answer.result, &mut Merging { limits: &self.bounds })?;
         self.result.check_size(&self.bounds, false)
     }
 
     /// Memory that the merged result uses.
     pub fn memory_bytes(&self) -> usize {
-        self.result.memory_bytes() + self.profiles.as_ref().map_or(0, P::memory_bytes)
+        self.result.memory_bytes()
+    }
+
+    /// Estimates the memory of the merged result while it is being encoded for another process.
+    pub fn estimate_send_memory_bytes(&self) -> usize {
+        match as_profile(&self.result) {
+            // The encoded profile is copied into the message.
+            Some(profile) => profile.memory_bytes() + 2 * profile.estimate_encoded_bytes(),
+            None => self.memory_bytes() / 2 * 3,
+        }
     }
 
     /// Estimates the additional memory that merging these partial results needs. It excludes the memory that the merger and the partial
     /// results already use.
     pub fn estimate_merge_memory_bytes(&self, parts: &[PartialAnswer]) -> usize {
-        let sizes = || parts.iter().map(|part| &part.result).chain([&self.result]).map(PartialResult::memory_bytes);
-        let sum = sizes().sum::<usize>();
-        let largest = sizes().max().unwrap_or(0);
-        if self.profiles.is_some() {
-            estimate_pprof_merge_bytes(sum)
-        } else {
-            self.result.estimate_merge_bytes(sum, largest)
+        let results = || parts.iter().map(|part| &part.result).chain([&self.result]);
+        if as_profile(&self.result).is_some() {
+            return PartialProfile::estimate_merge_bytes(results().filter_map(as_profile));
         }
+        let sizes = || results().map(PartialResult::memory_bytes);
+        self.result.estimate_merge_bytes(sizes().sum(), sizes().max().unwrap_or(0))
     }
 
     /// Whether merging these partial results is cheap enough to do on an I/O thread. In general, there must be at most four, and they and
@@ -96,11 +86,7 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
 
     /// Returns the merged result. It is either the final result of the query, or a partial result that another merger will receive.
     pub fn finish(self) -> Result<PartialAnswer, StatusError> {
-        let result = match self.profiles {
-            Some(profiles) => PartialResult::Pprof(profiles.encode()),
-            None => self.result,
-        };
-        Ok(PartialAnswer { result, stats: self.stats })
+        Ok(PartialAnswer { result: self.result, stats: self.stats })
     }
 }
 
@@ -108,21 +94,8 @@ fn as_sums(result: &PartialResult) -> Option<&SumSet> {
     if let PartialResult::Sums(sums) = result { Some(sums) } else { None }
 }
 
-/// Adds an encoded profile. A lone profile stays encoded in `first`. When a second one arrives, both are decoded into `sum`.
-fn add_profile<P: PprofAccumulator>(first: &mut Vec<u8>, sum: &mut Option<P>, part: Vec<u8>) -> Result<(), String> {
-    if part.is_empty() {
-        return Ok(());
-    }
-    if let Some(sum) = sum {
-        return sum.add(&part);
-    }
-    if first.is_empty() {
-        *first = part;
-        return Ok(());
-    }
-    let both = sum.insert(P::default());
-    both.add(&std::mem::take(first))?;
-    both.add(&part)
+fn as_profile(result: &PartialResult) -> Option<&PartialProfile> {
+    if let PartialResult::Pprof(profile) = result { Some(profile) } else { None }
 }
 
 #[cfg(test)]

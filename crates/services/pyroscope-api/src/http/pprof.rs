@@ -22,6 +22,8 @@ use prost::Message as _;
 
 use super::{Routes, stacktraces};
 use crate::PyroscopeApi;
+use crate::exports::Delivery;
+use crate::render::ProfileConsumer;
 
 pub(super) async fn export(
     State(routes): State<Arc<Routes>>,
@@ -44,8 +46,14 @@ pub(super) async fn respond(
     request: &Request,
     input: &StacktracesInput,
 ) -> Result<Response, HttpError> {
-    let profile = api.frontend.run(request, input.describe("pprof"), api.pprof(request, input)).await?;
-    let bytes = run_blocking(move || profile.map(|profile| with_labels(profile).encode_to_vec())).await?;
+    let description = input.describe("pprof");
+    let bytes = if input.filter.labels.is_empty() {
+        let export = api.encoded_pprof(request, input, ProfileConsumer::File, Delivery::Encoded);
+        api.frontend.run(request, description, Box::pin(export)).await?
+    } else {
+        let profile = api.frontend.run(request, description, Box::pin(api.pprof(request, input))).await?;
+        run_blocking(move || profile.map(|profile| with_labels(profile).encode_to_vec())).await?
+    };
     Ok(answer(bytes, |bytes| ([(header::CONTENT_TYPE, "application/octet-stream")], bytes).into_response()))
 }
 

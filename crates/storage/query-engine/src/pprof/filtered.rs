@@ -10,7 +10,7 @@ use flamelake_runtime::yield_to_other_tasks;
 use flamelake_stack_filtering::FilteredCallTree;
 use flamelake_symbols::{SymbolDetailLevel, SymbolSource as _};
 
-use super::{SymbolTranslator, slot};
+use super::translator::{SymbolTranslator, slot};
 use crate::call_site::CallSite;
 use crate::select::{SelectedPartition, SeriesFilter};
 use crate::stack_filter::match_locations;
@@ -18,7 +18,7 @@ use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{ProfileSource, ProfileSourceError};
 
 /// The number of stacks that are written between two updates of the query's memory accounting.
-const STACKS_PER_CHARGE: usize = 4096;
+pub(super) const STACKS_PER_CHARGE: usize = 4096;
 
 /// The inputs that are needed to add a partition to a filtered export.
 pub(super) struct FilteredExport<'a> {

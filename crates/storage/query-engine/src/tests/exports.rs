@@ -48,7 +48,7 @@ fn export(source: &[TestProfile], filter: &SampleFilter, top_k: Option<&Heaviest
     let shown = top_k.map(|top_k| top_k.visible_paths_within_size_limit().unwrap().into());
     let query = Query::new(selection("{}", 0, 1000), kind::Pprof { go_pgo: None, shown }).with_filter(filter.clone());
     match ask(source, &query).result {
-        PartialResult::Pprof(bytes) => bytes,
+        PartialResult::Pprof(profile) => profile.encode(),
         other => panic!("no pprof: {other:?}"),
     }
 }
@@ -126,7 +126,7 @@ proptest! {
         if try_append_pprof_metadata(&mut bytes, UnsymbolisedLocationPolicy::RequireReencoding, |_| meta.clone()).is_ok() {
             prop_assert_eq!(decode(&bytes), decode(&built));
         } else {
-            prop_assert!(partial.is_empty() || pprof_meaning(&partial).iter().any(|sample| sample.ends_with(" 0")));
+            prop_assert!(partial.is_empty());
             prop_assert_eq!(bytes, partial);
         }
     }

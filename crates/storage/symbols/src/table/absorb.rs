@@ -3,7 +3,7 @@
 
 use super::{Index, ROOT, SymbolTable, UNKNOWN};
 use crate::snapshot::{FunctionRow, MappingRow, Rows};
-use crate::{FunctionAndLineNumber, FunctionView, MappingView, SymbolSource};
+use crate::{FunctionAndLineNumber, FunctionView, MappingView, SymbolSource, UsedSymbols};
 
 /// Maps the ids in the symbols that are being copied to ids in this table. It is filled on demand.
 #[derive(Default)]
@@ -46,23 +46,16 @@ impl SymbolTable {
         source: &dyn SymbolSource,
         stack_values_to_remap: &mut [(u32, i64)],
     ) {
-        // Select the stacks to copy: those in `stack_values_to_remap`, and their ancestors. Their entries in `ids` are set to `UNKNOWN`, meaning
-        // that they still need an id in this table.
-        let mut ids = vec![ROOT; source.stack_count() as usize];
-        for (stack, _) in stack_values_to_remap.iter() {
-            ids[*stack as usize] = UNKNOWN;
-        }
-        for stack in (1..source.stack_count()).rev() {
-            ids[source.stack_parent(stack) as usize] |= ids[stack as usize];
-        }
-        ids[0] = ROOT;
+        let used = UsedSymbols::new(source, stack_values_to_remap.iter().map(|(stack, _)| *stack));
         let mut known = IdMap { ignores_builds: true, ..IdMap::default() };
         let Self { rows, index, .. } = self;
-        for stack in 1..source.stack_count() {
-            if ids[stack as usize] == UNKNOWN {
-                let location = known.location(source, source.stack_location(stack), rows, index);
-                ids[stack as usize] = index.stack_child(rows, ids[source.stack_parent(stack) as usize], location);
-            }
+        for function in used.functions {
+            known.function(source, function, rows, index);
+        }
+        let mut ids = vec![ROOT; source.stack_count() as usize];
+        for stack in used.stacks {
+            let location = known.location(source, stack.location, rows, index);
+            ids[stack.id as usize] = index.stack_child(rows, ids[stack.parent as usize], location);
         }
         for (stack, _) in stack_values_to_remap.iter_mut() {
             *stack = ids[*stack as usize];
@@ -96,9 +89,11 @@ impl IdMap {
             return id;
         }
         let FunctionView { name, system_name, filename, start_line } = source.function(at);
+        let name_id = index.string(rows, name);
         let row = FunctionRow {
-            name: index.string(rows, name),
-            system_name: index.string(rows, system_name),
+            name: name_id,
+            // Most functions have no separate system name, and then both are the same slice.
+            system_name: if std::ptr::eq(name, system_name) { name_id } else { index.string(rows, system_name) },
             filename: index.string(rows, filename),
             start_line,
         };

@@ -3,8 +3,9 @@
 //! A new stack adds a chain of nodes with consecutive ids, so most nodes directly follow their parent. Such a node needs no index: it is
 //! found by reading the row after the parent's, which is usually in the same cache line. Only the first node of each chain is hashed.
 
+use flamelake_pprof::Interner;
+
 use crate::append::AppendVec;
-use crate::interner::Interner;
 use crate::snapshot::{FunctionNode, StackNode};
 
 /// The parent and the label of a node, which together identify any node other than the root.

@@ -16,10 +16,10 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "call-tree" => &["model"],
         "frame-names" => &["model"],
         "frame-kinds" => &["frame-names"],
-        "query-model" => &["call-tree", "frame-names", "model"],
+        "query-model" => &["call-tree", "frame-names", "model", "pprof"],
         "tenant-rules" => &["model"],
         "debug-files" => &[],
-        "pprof" => &["call-tree", "debug-files", "frame-names", "model", "query-model"],
+        "pprof" => &["call-tree", "debug-files", "frame-names", "model"],
         "formats" => &["frame-kinds", "frame-names", "model", "pprof"],
         "readings" => &["call-tree", "frame-kinds", "frame-names", "model", "query-model"],
         "comparison" => &["call-tree", "frame-kinds", "frame-names", "model", "query-model", "readings"],
@@ -83,7 +83,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "store-gateway" => &[
             "api", "block", "call-tree", "config", "debuginfo", "model", "object-storage", "query-engine", "query-model", "rpc", "runtime",
         ],
-        "querier" => &["api", "call-tree", "catalog", "config", "model", "pprof", "query-model", "rpc", "runtime", "telemetry", "wire"],
+        "querier" => &["api", "call-tree", "catalog", "config", "model", "query-model", "rpc", "runtime", "telemetry", "wire"],
         "compactor" => &[
             "api", "block", "catalog", "config", "model", "object-storage", "query-engine", "query-model", "readings", "rpc", "runtime",
             "symbols", "telemetry", "wire",

@@ -2,8 +2,7 @@
 
 use flamelake_model::{ProfileType, TimestampMs};
 use flamelake_pprof::frame::Line;
-use flamelake_pprof::{FunctionToIntern, MappingDescriptor, PprofBuilder, PprofMetadata};
-use flamelake_query_model::query::kind::GoPgoOptions;
+use flamelake_pprof::{FunctionToIntern, GoPgoOptions, MappingDescriptor, PartialProfile, PprofBuilder, PprofMetadata};
 use proptest::prelude::*;
 use prost::Message;
 
@@ -170,6 +169,43 @@ fn the_call_tree_has_the_stacks_with_their_inlined_frames() {
     assert_eq!(stacks.into_iter().collect::<Vec<_>>(), [("main;a;leaf".to_owned(), 10), ("main;b".to_owned(), 30)]);
 }
 
+#[test]
+fn values_that_cancel_out_leave_no_sample() {
+    assert_eq!(folded(&built("a;b 1\na;c -2\na;b -1")), "a;c -2");
+    assert!(built("a 1\na -1").is_empty());
+}
+
+#[test]
+fn deep_stacks_share_their_callers_until_they_are_encoded() {
+    let callers: String = (0..300).map(|depth| format!("caller{depth};")).collect();
+    let mut lines: Vec<String> =
+        (0..2000).map(|leaf| format!("{callers}leaf{leaf} {}", 1_i64 << (leaf % 63))).collect();
+    let builder = built(&lines.join("\n"));
+    lines.sort();
+    assert_eq!(folded(&builder), lines.join("\n"));
+    let encoded = builder.encode(None).len();
+    assert!(builder.memory_bytes() * 2 < encoded);
+    assert!((encoded..encoded * 3 / 2).contains(&builder.estimate_encoded_bytes()));
+}
+
+#[test]
+fn merging_builders_rebases_addresses() {
+    let loaded_at = |start: u64| {
+        let mut builder = PprofBuilder::new();
+        let binary = MappingDescriptor { filename: "app", ..MappingDescriptor::default() };
+        let mapping =
+            builder.intern_mapping(MappingDescriptor { memory_start: start, memory_limit: start + 0x800, ..binary });
+        let location = builder.intern_location(mapping, start + 0x234, false, &[]);
+        builder.add_sample(&[location], 1);
+        builder
+    };
+    let mut merged = loaded_at(0x1000);
+    merged.merge(&loaded_at(0x5000));
+    let written = read(&merged);
+    assert_eq!((written.location.len(), written.location[0].address), (1, 0x1234));
+    assert_eq!(written.sample[0].value, [2]);
+}
+
 fn folded_text() -> impl Strategy<Value = String> {
     let stack = proptest::collection::vec(prop_oneof!["[a-e]", "[a-c] > [a-c]"], 1..6);
     proptest::collection::vec((stack, 1..50i64), 0..20)
@@ -192,6 +228,19 @@ proptest! {
         let all = folded(&merge(&[a, b, c]));
         prop_assert_eq!(&all, &folded(&merge(&[c, a, b])));
         prop_assert_eq!(&all, &folded(&merge(&[&merge(&[a, b]), c])));
+    }
+
+    #[test]
+    fn built_and_encoded_parts_merge_alike(parts in proptest::collection::vec((folded_text(), any::<bool>()), 0..5)) {
+        let mut merged = PartialProfile::default();
+        for (text, is_sent) in &parts {
+            let part = PartialProfile::from(built(text));
+            let cached = part.clone();
+            merged.merge(if *is_sent { PartialProfile::Encoded(part.encode()) } else { part }).unwrap();
+            prop_assert_eq!(folded(&cached.into_builder().unwrap()), folded(&built(text)));
+        }
+        let all: String = parts.iter().map(|(text, _)| text.as_str()).collect();
+        prop_assert_eq!(folded(&merged.into_builder().unwrap()), folded(&built(&all)));
     }
 
     #[test]

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use flamelake_call_tree::top_k::PartialTopK;
 use flamelake_model::{StatusError, TimestampNs};
+pub use flamelake_pprof::{GoPgoOptions, PartialProfile};
 
 use super::{CachedBlocks, QueryKind, TenantLabel};
 use crate::query::result::{Merging, Part};
 use crate::query::{Query, Reads, SumDetail};
-use crate::result_limits::{ResultSizeLimits, estimate_pprof_merge_bytes};
+use crate::result_limits::ResultSizeLimits;
 use crate::selection::{SampleFilter, Selection};
 
 /// Merges the selected profiles into one with a single sample type. The default keeps all stacks whole.
@@ -20,17 +21,8 @@ pub struct Pprof {
     pub shown: Option<Arc<PartialTopK>>,
 }
 
-/// Options for trimming a pprof result for Go's profile-guided optimisation (PGO), from `StackTraceSelector.go_pgo`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct GoPgoOptions {
-    /// Number of locations to keep at the leaf end of each stack; 0 = all.
-    pub keep_locations: u32,
-    /// If true, clears the line number of each leaf, so that samples in the same callee are merged.
-    pub aggregate_callees: bool,
-}
-
 impl QueryKind for Pprof {
-    type Result = Vec<u8>;
+    type Result = PartialProfile;
 
     fn reads(&self, _: &SampleFilter) -> Reads<'_> {
         Reads::Sums(SumDetail::Locations)
@@ -44,20 +36,23 @@ impl QueryKind for Pprof {
         &[]
     }
 
-    fn to_cache_key(&self, _: &Selection, _: &SampleFilter, _: CachedBlocks) -> Option<Query> {
-        None
+    fn to_cache_key(&self, selection: &Selection, filter: &SampleFilter, blocks: CachedBlocks) -> Option<Query> {
+        // The shown paths change whenever the range moves.
+        self.shown.is_none().then(|| blocks.clip(selection, filter, self.clone()))
     }
 
     fn empty_result(&self, _: &ResultSizeLimits) -> Self::Result {
-        Vec::new()
+        PartialProfile::default()
     }
 
     fn add_tenant_label(&self, _: &mut Self::Result, _: TenantLabel<'_>) {}
 }
 
-impl Part for Vec<u8> {
-    fn merge(&mut self, part: Self, merging: &mut Merging<'_>) -> Result<(), StatusError> {
-        (merging.add_profile)(self, part)
+impl Part for PartialProfile {
+    fn merge(&mut self, part: Self, _: &mut Merging<'_>) -> Result<(), StatusError> {
+        Self::merge(self, part).map_err(|why| {
+            StatusError::internal(format!("internal error: the query failed because one part of its result could not be merged as a pprof profile; please report this. Cause: {why}"))
+        })
     }
 
     fn check_size(&self, _: &ResultSizeLimits, _: bool) -> Result<(), StatusError> {
@@ -66,15 +61,10 @@ impl Part for Vec<u8> {
     }
 
     fn memory_bytes(&self) -> usize {
-        self.len()
+        Self::memory_bytes(self)
     }
 
     fn is_cheap_to_merge(&self) -> bool {
         false
-    }
-
-    /// A lone profile is not decoded.
-    fn estimate_merge_bytes(all_bytes: usize, largest_bytes: usize) -> usize {
-        if all_bytes > largest_bytes { estimate_pprof_merge_bytes(all_bytes) } else { 0 }
     }
 }
