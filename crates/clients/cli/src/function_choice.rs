@@ -29,10 +29,15 @@ impl FunctionArgs {
         SeriesArgs { words: self.words.split_last().map(|(_, words)| words.to_vec()).unwrap_or_default() }
     }
 
+    /// Returns the last argument, which is the function's name or a part of it.
+    pub(crate) fn text(&self) -> anyhow::Result<&str> {
+        self.words.last().map(String::as_str).context("the function name is missing")
+    }
+
     /// Returns the function that best matches the last argument, and a line that lists other matches. The line is empty
     /// if nothing else matches.
     pub(crate) async fn find(&self, view: &View, queries: &QueryClient) -> anyhow::Result<(String, String)> {
-        let text = self.words.last().context("the function name is missing")?;
+        let text = self.text()?;
         let mut others = find_functions(view, queries, text).await?;
         let function = others.remove(0);
         others.truncate(OTHERS);

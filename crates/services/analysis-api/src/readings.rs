@@ -169,10 +169,11 @@ impl AnalysisApi {
             move || (with_groups(report, &totals, &group_by, &own_input), totals.readings.steps_per_push_interval());
         let (report, steps_per_round) = run_blocking(add_groups).await?;
         let mut report = report?;
+        // Lines come first. The symbols that they read include those of functions, so the other parts need not fetch any.
+        tables.add_lines(&mut report).await?;
         tables.add_functions(&mut report, steps_per_round).await?;
         tables.add_calls(&mut report).await?;
         tables.add_graphs_of_all_stacks(&mut report).await?;
-        tables.add_lines(&mut report).await?;
         if let Some(prices) = self.prices(request) {
             report.apply_prices(&prices);
         }

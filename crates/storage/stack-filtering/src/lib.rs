@@ -14,6 +14,7 @@
 mod rules;
 mod locations;
 mod stacks;
+mod names;
 mod tree;
 mod hidden;
 

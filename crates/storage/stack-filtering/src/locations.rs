@@ -10,7 +10,7 @@ use std::ops::Range;
 use flamelake_frame_kinds::package::{CallRole, FunctionSymbol, StackContext, UnlistedLibraries};
 use flamelake_frame_names::code_origin::CodeOrigin;
 use flamelake_query_model::stack_filter::{FOCUS_RULES_MAX, StackFilter, StackRuleAction};
-use flamelake_symbols::{FunctionAndLineNumber, SymbolSource, unsymbolised_frame_name};
+use flamelake_symbols::{FunctionAndLineNumber, SymbolSource, is_same_text, unsymbolised_frame_name};
 use foldhash::HashMap;
 
 use crate::rules::{correct_code_origin, matches, matches_ignoring_argument_list};
@@ -77,7 +77,7 @@ pub struct StackFilterLocationMatcher<'a> {
     locations: Vec<MatchedLocation>,
     /// The result for a location on those stacks on which it is an unlisted library.
     as_libraries: HashMap<u32, MatchedLocation>,
-    libraries: UnlistedLibraries,
+    pub(super) libraries: UnlistedLibraries,
     /// The context of each stack. It stays empty unless the filter needs origins, and the stacks have JVM methods.
     contexts: Vec<StackContext>,
     /// The kept frames of all locations. The frames of one location are ordered from the caller to the innermost
@@ -219,8 +219,8 @@ impl<'a> StackFilterLocationMatcher<'a> {
     #[inline]
     pub(super) fn recall_frame(&mut self, function: u32, mapping: u32) -> Option<MatchedFrame> {
         let (frame, tested_in) = self.functions.get_mut(function as usize).filter(|(frame, _)| frame.flags != 0)?;
-        if *tested_in != mapping && self.symbols.mapping(*tested_in).filename != self.symbols.mapping(mapping).filename
-        {
+        let binary = |mapping: u32| self.symbols.mapping(mapping).filename;
+        if *tested_in != mapping && !is_same_text(binary(*tested_in), binary(mapping)) {
             return None;
         }
         *tested_in = mapping;
@@ -228,6 +228,10 @@ impl<'a> StackFilterLocationMatcher<'a> {
     }
 
     pub(super) fn match_frame(&mut self, function: u32, mapping: u32, address: u64) -> MatchedFrame {
+        // A filter that only renames frames, such as that for source lines, does not depend on their symbols.
+        if self.filter.rules.is_empty() && !self.needs_origins {
+            return MatchedFrame { flags: self.given, role: CallRole::Other };
+        }
         if let Some(frame) = self.recall_frame(function, mapping) {
             return frame;
         }
@@ -246,7 +250,7 @@ impl<'a> StackFilterLocationMatcher<'a> {
         frame
     }
 
-    fn match_frame_as_library(&mut self, function: u32, mapping: u32, _address: u64) -> MatchedFrame {
+    pub(super) fn match_frame_as_library(&mut self, function: u32, mapping: u32, _address: u64) -> MatchedFrame {
         let symbols = self.symbols;
         let view = symbols.function(function);
         let symbol = FunctionSymbol { name: view.name, file: view.filename, binary: symbols.mapping(mapping).filename };
@@ -257,11 +261,11 @@ impl<'a> StackFilterLocationMatcher<'a> {
         if !self.needs_origins {
             return MatchedFrame { flags: self.test_rules(symbol, CodeOrigin::Own), role: CallRole::Other };
         }
-        let guess = symbol.origin();
-        let corrected = correct_code_origin(self.filter, self.service, symbol, guess);
-        let origin = corrected.unwrap_or(guess);
-        let role = self.libraries.classify(symbol.name, origin);
-        let role = if corrected.is_some() { role.confirm() } else { role };
+        let guess = symbol.classify();
+        let (origin, role) = match correct_code_origin(self.filter, self.service, symbol, guess.origin) {
+            Some(origin) => (origin, self.libraries.classify(symbol.name, origin).confirm()),
+            None => (guess.origin, self.libraries.number_role(symbol.name, guess.role)),
+        };
         MatchedFrame { flags: self.test_rules(symbol, origin), role }
     }
 

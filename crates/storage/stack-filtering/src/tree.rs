@@ -1,26 +1,21 @@
 //! Step 3 of a stack filter: builds the tree of the frames that remain. Each frame is named after the unit of code that the filter asks
 //! for, such as its function, file or package.
 
-use std::borrow::Cow;
 use std::collections::HashMap;
-use std::ops::Range;
 use std::sync::Arc;
 
 use flamelake_call_tree::top_k::CallTrie;
-use flamelake_frame_kinds::package::FunctionSymbol;
-use flamelake_frame_names::position::{SourceLineInFunction, is_address, rename_address};
+use flamelake_frame_names::position::{is_address, rename_address};
 use flamelake_query_model::stack_filter::FrameGranularity;
-use flamelake_symbols::{
-    FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolSource, unsymbolised_frame_name,
-};
+use flamelake_symbols::{FunctionView, LocationView, MappingView, SymbolSource};
 use foldhash::fast::RandomState;
 
 use crate::StackFilterLocationMatcher;
-use crate::locations::{NAMED, STARTS, UNNAMED, slot};
+use crate::locations::{NAMED, STARTS};
+use crate::names::{LocationNames, Names};
 
 /// The node of a stack for which the tree was not built.
 const LEFT_OUT: u32 = u32::MAX;
-const NO_FILE: &str = "(no file)";
 const NO_LOCATIONS: &str = "filtered symbols have only the detail of functions";
 
 /// The function tree of a partition after a filter was applied. A stack that the filter rejects is mapped to the root.
@@ -42,12 +37,14 @@ impl FilteredCallTree {
             is_needed[matcher.stacks[at].0 as usize] |= is_needed[at];
         }
         let joins_repeats = matches!(matcher.filter.granularity, FrameGranularity::Package | FrameGranularity::File);
-        let mut names = Names::default();
+        let needed = (1..stacks.len()).filter(|at| is_needed[*at] && stacks[*at].flags & STARTS != 0);
+        let with_frames = needed.clone().filter(|at| matcher.shows_leaf_of(*at));
+        let names = LocationNames::new(matcher, with_frames.map(|at| matcher.stacks[at].1));
         let mut paths = Paths::new();
         let mut nodes = vec![0; stacks.len()];
-        for at in (1..stacks.len()).filter(|at| is_needed[*at] && stacks[*at].flags & STARTS != 0) {
+        for at in needed {
             let (parent, location) = matcher.stacks[at];
-            let shown = if matcher.shows_leaf_of(at) { names.of_location(matcher, location) } else { &[] };
+            let shown = if matcher.shows_leaf_of(at) { names.of_location(location) } else { &[] };
             // A stack can begin with addresses that have no function name. Leave those out, so that the first named function is a child of
             // the root, as in the unfiltered tree.
             let is_outermost = stacks[at].flags & !stacks[parent as usize].flags & NAMED != 0 && !shown.is_empty();
@@ -58,7 +55,7 @@ impl FilteredCallTree {
             };
             nodes[at] = shown.iter().fold(above, descend);
         }
-        Self::from_paths(&paths, names, stacks.iter().map(|stack| nodes[stack.end as usize]))
+        Self::from_paths(&paths, names.names, stacks.iter().map(|stack| nodes[stack.end as usize]))
     }
 
     /// Whether a function tree has frames that are named after an address.
@@ -82,7 +79,7 @@ impl FilteredCallTree {
                 let text = symbols.name(old_name);
                 let binary = rename_address(text);
                 let is_address = binary.is_some();
-                (names.push(binary.map_or(text.into(), Cow::Owned)), is_address)
+                (names.intern(binary.as_deref().unwrap_or(text)), is_address)
             });
             let above = nodes[symbols.function_node_parent(node) as usize];
             let is_repeat = is_address && paths.nodes[above as usize].name == name;
@@ -101,7 +98,7 @@ impl FilteredCallTree {
     }
 
     /// `stack_nodes` has the node of `paths` in which each stack ends.
-    fn from_paths(paths: &Paths, names: Names<'_>, stack_nodes: impl Iterator<Item = u32>) -> Self {
+    fn from_paths(paths: &Paths, names: Names, stack_nodes: impl Iterator<Item = u32>) -> Self {
         // Renumber the nodes in preorder, as `CallTrie` requires.
         let ids = paths.number_in_preorder();
         let mut parents = vec![0; ids.len()];
@@ -163,90 +160,6 @@ fn mark_paths(symbols: &dyn SymbolSource, stacks: &[u32]) -> Vec<bool> {
         }
     }
     is_marked
-}
-
-/// The names of the frames, each stored once.
-#[derive(Default)]
-struct Names<'a> {
-    text: String,
-    ends: Vec<usize>,
-    ids: HashMap<Cow<'a, str>, u32, RandomState>,
-    of_functions: Vec<Option<u32>>,
-    /// Caches the name id for each pair of function and line number. This saves work, because different builds of a program have different
-    /// addresses but mostly the same source lines.
-    of_lines: HashMap<FunctionAndLineNumber, u32, RandomState>,
-    /// For each location, the range in `lists` that holds the name ids of its frames.
-    of_locations: Vec<Option<Range<u32>>>,
-    lists: Vec<u32>,
-}
-
-impl<'a> Names<'a> {
-    fn of_location(&mut self, matcher: &StackFilterLocationMatcher<'a>, location: u32) -> &[u32] {
-        let range = slot(&mut self.of_locations, location).clone().unwrap_or_else(|| {
-            let start = self.lists.len() as u32;
-            let frames = matcher.frames_of(location);
-            for (at, frame) in frames.iter().enumerate() {
-                self.add_frame(matcher, location, *frame, frames.get(at + 1));
-            }
-            self.of_locations[location as usize].insert(start..self.lists.len() as u32).clone()
-        });
-        &self.lists[range.start as usize..range.end as usize]
-    }
-
-    fn add_frame(
-        &mut self,
-        matcher: &StackFilterLocationMatcher<'a>,
-        location: u32,
-        frame: FunctionAndLineNumber,
-        inlined: Option<&FunctionAndLineNumber>,
-    ) {
-        if let Some(Some(known)) = self.of_functions.get(frame.function as usize) {
-            return self.lists.push(*known);
-        }
-        if let Some(known) = self.of_lines.get(&frame).filter(|_| inlined.is_none()) {
-            return self.lists.push(*known);
-        }
-        let symbols = matcher.symbols;
-        let granularity = matcher.filter.granularity;
-        let (name, file, start_line): (Cow<'a, str>, _, _) = if frame.function == UNNAMED {
-            let LocationView { mapping, address, .. } = symbols.location(location);
-            (unsymbolised_frame_name(symbols.mapping(mapping).filename, address).into(), "", 0)
-        } else {
-            let view = symbols.function(frame.function);
-            (view.name.into(), view.filename, view.start_line)
-        };
-        let position = SourceLineInFunction { function: &name, file, start_line, line: frame.line.max(0), inlined: "" };
-        let id = self.push(match granularity {
-            FrameGranularity::Package => FunctionSymbol { name: &name, file, binary: "" }.package().into_owned().into(),
-            FrameGranularity::File => (if file.is_empty() { NO_FILE } else { file }).into(),
-            FrameGranularity::Line if frame.line > 0 => format!("{name} {file}:{}", frame.line).into(),
-            FrameGranularity::Line if !file.is_empty() => format!("{name} {file}").into(),
-            FrameGranularity::Line | FrameGranularity::Function | FrameGranularity::Address => name.clone(),
-            FrameGranularity::Position => position.encode_as_frame_name().into(),
-        });
-        match (granularity, inlined) {
-            (FrameGranularity::Position, Some(callee)) => {
-                self.push(
-                    SourceLineInFunction { inlined: symbols.function(callee.function).name, ..position }
-                        .encode_as_frame_name()
-                        .into(),
-                );
-            }
-            _ if frame.function == UNNAMED => {}
-            (FrameGranularity::Position | FrameGranularity::Line, _) => self.of_lines.extend([(frame, id)]),
-            _ => *slot(&mut self.of_functions, frame.function) = Some(id),
-        }
-    }
-
-    fn push(&mut self, name: Cow<'a, str>) -> u32 {
-        let id = *self.ids.entry(name).or_insert_with_key(|name| {
-            self.text.push_str(name);
-            self.ends.push(self.text.len());
-            self.ends.len() as u32 - 1
-        });
-        self.lists.push(id);
-        id
-    }
 }
 
 struct Node {

@@ -1,8 +1,6 @@
 //! Encodes a source position (function, file and line) as the name of a stack frame, and decodes it again. Each source line then looks like
 //! a separate function, so the query that sums values per function can return sums per line.
 
-use std::fmt::Write as _;
-
 use flamelake_model::StatusError;
 use flamelake_model::function_selector::FunctionRegex;
 
@@ -27,12 +25,27 @@ pub struct SourceLineInFunction<'a> {
 impl<'a> SourceLineInFunction<'a> {
     /// Encodes the position as a frame name. The parts are separated by NUL, which no language allows in a name.
     pub fn encode_as_frame_name(self) -> String {
-        let Self { function, file, start_line, line, inlined } = self;
-        // Allocate the string once. A result can have such a name for every line of a program, and `format!` would reallocate each name
-        // several times.
-        let mut name = String::with_capacity(function.len() + file.len() + inlined.len() + 16);
-        write!(name, "{function}\0{file}\0{start_line}\0{line}\0{inlined}").expect("a string accepts any text");
+        let mut name = String::new();
+        self.append_frame_name(&mut name);
         name
+    }
+
+    /// Like [`encode_as_frame_name`](Self::encode_as_frame_name), but appends the name to `out`. A result can have such a name for every
+    /// line of a program, so this avoids allocations and the overhead of `write!`.
+    pub fn append_frame_name(self, out: &mut String) {
+        let Self { function, file, start_line, line, inlined } = self;
+        let mut digits = [itoa::Buffer::new(); 2];
+        let [start_digits, line_digits] = &mut digits;
+        let parts = [function, file, start_digits.format(start_line), line_digits.format(line), inlined];
+        for (at, part) in parts.into_iter().enumerate() {
+            if at > 0 {
+                out.push('\0');
+            }
+            // The pointer of an empty text may dangle, which makes copying it very slow on some CPUs.
+            if !part.is_empty() {
+                out.push_str(part);
+            }
+        }
     }
 
     /// Reverses [`encode_as_frame_name`](Self::encode_as_frame_name).

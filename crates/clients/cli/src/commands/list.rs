@@ -36,13 +36,21 @@ impl List {
                 "flamelake list always shows the lines of a function: leave out --granularity".to_owned()
             )
         );
-        let (function, others) = &self.function.find(view, queries).await?;
-        let request = |of: &QueryClient| ProfileReportRequest {
+        let request_for = |function: &str, of: &QueryClient| ProfileReportRequest {
             include: vec![ProfileReportSection::Functions, ProfileReportSection::Lines],
-            functions: vec![function.clone()],
+            functions: vec![function.to_owned()],
             ..of.new_cost_report_request()
         };
-        let report = view.fetch_report(queries, &request(queries)).await?;
+        // Try the argument as a full name. If it is not one, the server has now cached all that the search and the next report need.
+        let text = self.function.text()?;
+        let mut report = view.fetch_report(queries, &request_for(text, queries)).await?;
+        let mut found = (text.to_owned(), String::new());
+        if report.functions.iter().all(|row| row.total.sum == 0) {
+            found = self.function.find(view, queries).await?;
+            report = view.fetch_report(queries, &request_for(&found.0, queries)).await?;
+        }
+        let (function, others) = &found;
+        let request = |of: &QueryClient| request_for(function, of);
         let mut before = None;
         if let Some(against) = &self.against {
             let (selector, range) = against.resolve(&queries.selector, queries.range)?;

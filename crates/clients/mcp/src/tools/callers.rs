@@ -7,7 +7,8 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::flame_graph::Listing;
-use super::{ToolCall, function_name, limit};
+use super::function_name::{self, FunctionMatch};
+use super::{ToolCall, limit};
 use crate::context::Context;
 use crate::error::ToolError;
 use crate::link::Link;
@@ -45,7 +46,12 @@ impl ToolCall for CallersAndCallees {
 
     async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let profiles = self.which.resolve_profiles(context).await?;
-        let found = function_name::find(&self.function, &profiles, context).await?;
+        // The server reads more for locations than for any other request here, so it answers the others from its caches.
+        let locations = context.locations(&profiles).await;
+        let found = match locations.0.contains_key(&self.function) {
+            true => FunctionMatch::exact(self.function.clone()),
+            false => function_name::find(&self.function, &profiles, context).await?,
+        };
         let name = &found.name;
         let depth = limit(self.depth, DEPTH, DEPTH_MAX);
         let request = ProfileReportRequest {
@@ -61,8 +67,7 @@ impl ToolCall for CallersAndCallees {
         };
         // Request the costs per source line separately, because the rest of the answer is useful if that query fails.
         let of_lines = ProfileReportRequest { include: vec![ProfileReportSection::Lines], ..request.clone() };
-        let (report, lines, locations) =
-            futures::join!(context.report(&request), context.report(&of_lines), context.locations(&profiles));
+        let (report, lines) = futures::join!(context.report(&request), context.report(&of_lines));
         let report = report?;
         let (own, total) = report.functions.first().map(|row| (row.own.clone(), row.total.clone())).unwrap_or_default();
         let link = Link::for_profiles("explore", &profiles).with("pane", "sandwich").with("func", name);

@@ -47,8 +47,9 @@ impl ToolCall for FindHotspots {
             limit: Some(limit(self.limit, FUNCTIONS, FUNCTIONS_MAX)),
             ..profiles.request()
         };
-        let (report, locations) = futures::join!(context.report(&request), context.locations(&profiles));
-        let report = report?;
+        // The symbols that the server reads for locations include those of functions, so this order reads them only once.
+        let locations = context.locations(&profiles).await;
+        let report = context.report(&request).await?;
         let sort = if self.sort_by == By::Own { "self" } else { "total" };
         let link =
             Link::for_profiles("explore", &profiles).with("pane", "table").with("sort", sort).with("rows", "all");

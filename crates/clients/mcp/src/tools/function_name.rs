@@ -23,6 +23,11 @@ pub(super) struct FunctionMatch {
 }
 
 impl FunctionMatch {
+    /// The match for a function's full name.
+    pub(super) fn exact(name: String) -> Self {
+        Self { name, others: Vec::new() }
+    }
+
     /// Returns a line that names the other functions that match the assistant's argument `text`, if there are any.
     pub(super) fn note(&self, text: &str) -> Option<String> {
         let others: Vec<String> = self.others.iter().take(OTHERS).map(|name| quote(name)).collect();
@@ -47,7 +52,7 @@ pub(super) async fn find(text: &str, profiles: &Profiles, context: &Context) -> 
     };
     let exact = fetch_names(ProfileReportRequest { functions: names.clone(), ..request.clone() }, context).await?;
     if let Some(name) = exact.into_iter().next() {
-        return Ok(FunctionMatch { name, others: Vec::new() });
+        return Ok(FunctionMatch::exact(name));
     }
     let mut fitting =
         fetch_names(ProfileReportRequest { regex: Some(substring_pattern(&names)), ..request }, context).await?;
