@@ -141,6 +141,7 @@ impl Compactor {
         let retention = if is_hourly { limits.longest_retention_period() } else { limits.retention_period };
         MergePlanLimits {
             retention_ns: i64::try_from(retention.as_nanos()).ok().filter(|ns| *ns > 0),
+            range_bytes_max: self.deps.bucket.size_limit().map_or(u64::MAX, |limit| limit.merge_bytes()),
             ..MergePlanLimits::from(&self.config)
         }
     }

@@ -83,6 +83,8 @@ pub struct MergePlanLimits {
     pub may_cut: bool,
     /// The tenant's retention in nanoseconds. `None` if its profiles are kept for ever.
     pub retention_ns: Option<i64>,
+    /// How many bytes the time range of a merge may hold under `compactor.retention-size`. `u64::MAX` if no size is set.
+    pub range_bytes_max: u64,
 }
 
 impl MergePlanLimits {
@@ -110,6 +112,7 @@ impl From<&CompactorConfig> for MergePlanLimits {
             services_max: config.block_services_max,
             may_cut: false,
             retention_ns: None,
+            range_bytes_max: u64::MAX,
         }
     }
 }

@@ -9,6 +9,7 @@ const HOUR: i64 = 3_600_000_000_000;
 const LIMITS: MergePlanLimits = MergePlanLimits {
     may_cut: false,
     retention_ns: None,
+    range_bytes_max: u64::MAX,
     windows_ns: [2 * HOUR, 24 * HOUR],
     grace_ns: HOUR / 2,
     blocks_max: 4,

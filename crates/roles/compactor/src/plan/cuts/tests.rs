@@ -57,6 +57,7 @@ impl Store {
             services_max: 64,
             may_cut: true,
             retention_ns: self.retention_days.map(|days| days * DAY * MINUTE),
+            range_bytes_max: u64::MAX,
         };
         for _ in 0..5000 {
             let tasks = plan_sharded_merges(

@@ -23,7 +23,7 @@ const BYTES_SHARE: u64 = 4;
 pub(super) fn join(windows: &[Window<'_>], limits: &MergePlanLimits, now_ns: i64) -> Vec<MergeTask> {
     let [window_ns, day_ns] = limits.windows_ns;
     // Retention removes only whole blocks, so a growing block would keep rows that expire within the day.
-    if !limits.may_cut || limits.retention_ns.is_some_and(|retention_ns| retention_ns < day_ns) {
+    if limits.retention_ns.is_some_and(|retention_ns| retention_ns < day_ns) {
         return Vec::new();
     }
     let day_and_bits = |window: &Window<'_>| {
@@ -66,7 +66,9 @@ fn join_shard(windows: &[&Window<'_>], shard: Shard, limits: &MergePlanLimits) -
 
 fn fits(job: &[&BlockMeta], earlier: &[&BlockMeta], limits: &MergePlanLimits) -> bool {
     let together = [earlier, job].concat();
+    // The other shards have blocks in the same time range.
+    let range_bytes_max = limits.range_bytes_max >> job[0].shard.hash_prefix_length();
     cuts::bytes_of(earlier) <= cuts::bytes_of(job).saturating_mul(GROWTH_MAX)
-        && cuts::bytes_of(&together) <= limits.bytes_max / BYTES_SHARE
+        && cuts::bytes_of(&together) <= limits.bytes_max.min(range_bytes_max) / BYTES_SHARE
         && groups(&together, limits).len() == 1
 }

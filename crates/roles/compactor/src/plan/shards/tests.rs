@@ -14,6 +14,7 @@ const LIMITS: MergePlanLimits = MergePlanLimits {
     services_max: 64,
     may_cut: true,
     retention_ns: None,
+    range_bytes_max: u64::MAX,
 };
 
 #[derive(Default)]
@@ -156,13 +157,13 @@ fn the_day_so_far_has_few_blocks_and_takes_no_more_jobs() {
 }
 
 #[test]
-fn windows_stay_apart_if_their_rows_expire_within_the_day() {
+fn windows_stay_apart_if_a_retention_needs_small_blocks() {
     let mut store = Store::default();
     for hour in 0..4 {
         store.flush(hour, 0..1, 1);
     }
-    for (retention_ns, jobs) in [(None, 1), (Some(6 * HOUR), 2)] {
-        let limits = MergePlanLimits { retention_ns, ..LIMITS };
+    for (retention_ns, range_bytes_max, jobs) in [(None, 16, 1), (Some(6 * HOUR), 16, 2), (None, 15, 2)] {
+        let limits = MergePlanLimits { retention_ns, range_bytes_max, ..LIMITS };
         assert_eq!(plan_sharded_merges(store.live.values(), &BTreeSet::new(), &limits, 1, 4 * HOUR).len(), jobs);
     }
 }
