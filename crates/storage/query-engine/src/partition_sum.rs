@@ -108,7 +108,7 @@ impl<'a> PartitionSumReader<'a> {
         let mut stats = QueryStats::default();
         let unfiltered = SampleFilter { stacks: None, ..self.filter.clone() };
         let trees = self.read_trees_with(&unfiltered, partition, &mut stats).await?;
-        let parts = trees.iter().map(|tree| tree.sum_functions_except(|name| hidden.contains(name))).collect();
+        let parts = trees.iter().map(|tree| hidden.sum_shown_functions(tree)).collect();
         let shown = Arc::new(ShownRows { parts, stats });
         if let Some(key) = &key {
             self.context.cache.try_insert(key, &shown);

@@ -109,6 +109,10 @@ pub(crate) async fn filtered_tree(
         stacks: Some(StackFilterKey::new(stacks, &partition.service)),
         granularity,
     });
+    let _only_builder = match &key {
+        Some(key) => cache.lock_key::<FilteredCallTree>(key).await,
+        None => None,
+    };
     let known = key.as_ref().and_then(|key| cache.get::<FilteredCallTree>(key));
     if let Some(tree) = known.filter(|tree| tree.stack_count() == symbols.stack_count()) {
         return Ok(tree);
