@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use flamelake_model::hourly::{HourlySumsBlock, start_of_hour};
 use flamelake_model::empty_profile::is_storage_marker_label;
+use flamelake_model::hourly::{HourlySumsBlock, start_of_hour};
 use flamelake_model::selector::Selector;
 use flamelake_model::{HOUR_MS, StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_query_model::query::Selection;

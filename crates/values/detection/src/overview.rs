@@ -68,7 +68,8 @@ impl ServiceOverviewResponse {
     /// the newest and began within the range, and any other if it ran within the range.
     pub fn choose_notable_versions(&mut self) {
         let begun = || self.releases.iter().filter(|release| release.since_ms <= self.until_ms);
-        let is_listed = |it: &Finding| it.state == FindingState::Open || self.findings.iter().any(|own| own.id == it.id);
+        let is_listed =
+            |it: &Finding| it.state == FindingState::Open || self.findings.iter().any(|own| own.id == it.id);
         let is_notable = |release: &&Release| {
             let replaced_ms = begun().map(|other| other.since_ms).filter(|ms| *ms > release.since_ms).min();
             match release.verdict {

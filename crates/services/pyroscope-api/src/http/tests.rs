@@ -32,13 +32,8 @@ fn result(query: &Query) -> PartialResult {
         }
         Kind::TimeSeries(series) => {
             let timestamp = TimestampMs(1_015_000);
-            let point = PartialTimeSeriesPoint {
-                timestamp,
-                sum: 7,
-                profiles: 2,
-                exemplar: None,
-                annotations: Vec::new(),
-            };
+            let point =
+                PartialTimeSeriesPoint { timestamp, sum: 7, profiles: 2, exemplar: None, annotations: Vec::new() };
             let group = series.group_by.iter().map(|_| Some("p1".to_owned())).collect();
             PartialResult::TimeSeries(vec![PartialTimeSeries { group, points: vec![point] }])
         }
