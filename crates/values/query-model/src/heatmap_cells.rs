@@ -175,7 +175,7 @@ impl CountedGroup {
 pub struct HeatmapCounts {
     /// What the cells stand for.
     pub detail: CellDetail,
-    /// The range of all counted dots. `None` if there are none.
+    /// The range of all counted dots. `None` if the list is empty.
     pub values: Option<ValueRange>,
     /// Sorted by group. No group is empty.
     pub groups: Vec<CountedGroup>,
