@@ -21,10 +21,9 @@ fn shows(plant: PlantedBug, failure: &str) -> bool {
 /// prints it for this table.
 fn known_seed(plant: PlantedBug) -> u64 {
     match plant {
-        PlantedBug::SweepByAge => 103,
         PlantedBug::OpenLogLags => 284,
         PlantedBug::RetentionWithoutGrace => 294,
-        PlantedBug::AcknowledgeBeforeDurable => 6,
+        PlantedBug::AcknowledgeBeforeDurable | PlantedBug::SweepByAge => 6,
         PlantedBug::MissingMark => 299,
         _ => 300,
     }
