@@ -196,7 +196,7 @@ fn time_ms(start_ms: i64, number: usize) -> i64 {
 #[tokio::test]
 async fn a_changed_byte_costs_only_the_profiles_around_it() -> anyhow::Result<()> {
     let mut day = MergedDay::create(MANY_STACKS).await?;
-    let damage = Damage::Changed("samples.parquet", 50);
+    let damage = Damage::Changed("samples.parquet", 46);
     day.start_with(damage).await?;
     let before = day.list_readable().await?;
     ensure!(before.len() >= 2 * PROFILES, "the damage is in more than one service: {before:?}");

@@ -185,13 +185,20 @@ impl World {
     async fn use_up_quota(&self) -> anyhow::Result<()> {
         let Self { agents, root, .. } = self;
         let customer = root.with_new_token("people", "initech", "query")?;
-        while agents.bytes_of("initech") < QUOTA_BYTES * 85 / 100 {
-            ensure!(agents.push_once("initech", 0).await?, "refused at {} bytes", agents.bytes_of("initech"));
-        }
+        // The running total includes retries, so it can refuse a push early, until the next count corrects it.
+        let push_up_to = async |bytes: u64| {
+            wait_until("the bytes of the quota", async || {
+                while agents.bytes_of("initech") < bytes && agents.push_once("initech", 0).await? {}
+                Ok(agents.bytes_of("initech") >= bytes)
+            })
+            .await
+        };
+        push_up_to(QUOTA_BYTES * 85 / 100).await?;
         root.admin("usage --tenant initech")?;
         let quota = &customer.get("/api/v1/usage").await?["quota"];
         ensure!(quota["state"] == "warning" && quota["used_bytes"] == agents.bytes_of("initech"), "{quota}");
 
+        push_up_to(QUOTA_BYTES).await?;
         for front in 0..2 {
             wait_until("the end of the quota", async || Ok(!agents.push_once("initech", front).await?)).await?;
         }
