@@ -126,7 +126,8 @@ impl ServiceSeries {
 
     /// Returns the part of the query's range in which the series have rows.
     pub(crate) fn find_whole_slice(&self, filter: &SeriesFilter<'_>) -> TimeSlice {
-        let (mut from, mut to) = (filter.to, filter.from);
+        let mut from = filter.to;
+        let mut to = filter.from;
         for GroupedPartition { selected, .. } in &self.partitions {
             for entry in selected.series.iter().map(|series| &selected.entries[*series as usize]) {
                 from = from.min(entry.min_time);

@@ -162,7 +162,8 @@ impl Buckets {
         let points_before = points.len();
         let annotation = properties.has_sampling_rule.then(|| sampling_annotation(labels)).flatten();
         for (bucket, run) in self.grid.split_by_bucket(profiles) {
-            let (mut sum, mut pushes) = (0_i64, 0);
+            let mut sum = 0_i64;
+            let mut pushes = 0;
             for profile in run {
                 sum = sum.wrapping_add(profile.total);
                 if !properties.is_gauge || *self.counted.entry((group, profile.id)).or_insert(series) == series {

@@ -59,7 +59,8 @@ async fn count_once(
     for window in split_by_time(query, shared) {
         let part: HeatmapCounts = frontend.execute(request, Query::from(window)).await?;
         charge.resize_to_bytes(all.size().memory_bytes() + part.size().memory_bytes()).await;
-        let (rules, step_ms) = (query.kind.rules.clone(), query.kind.dots.step_ms);
+        let rules = query.kind.rules.clone();
+        let step_ms = query.kind.dots.step_ms;
         let add = move || {
             all.merge(count_listed_dots(part, &rules, step_ms));
             all

@@ -148,7 +148,8 @@ impl PieceCache {
     }
 
     fn insert_entry(&self, entry: &StoredRows, samples: &Samples, position: usize) {
-        let (origin, rows) = (entry.origin, entry.rows.clone());
+        let origin = entry.origin;
+        let rows = entry.rows.clone();
         let mut cache = self.0.lock();
         if rows.is_empty() || entry.cached_bytes() > cache.bytes_max() - cache.bytes() {
             return;

@@ -198,7 +198,8 @@ impl<'a> StackClasses<'a> {
     /// Calls `take` with the name id and the values of each selected function in `sums`. Returns the sum over all stacks.
     pub(super) fn fold(&self, sums: &ClassSums, mut take: impl FnMut(u32, SelfAndTotal)) -> i64 {
         let mut values = [(0_i64, 0_i64); FUNCTIONS_MAX];
-        let (mut all, mut found) = (0_i64, 0);
+        let mut all = 0_i64;
+        let mut found = 0;
         for (&class, &sum) in sums {
             let Class { functions, leaf } = self.classes[class as usize];
             all = all.wrapping_add(sum);

@@ -28,7 +28,8 @@ pub(super) async fn split_into_bundles(
     memory: &QueryMemoryAccount,
 ) -> Result<Vec<ServiceSeries>, ProfileSourceError> {
     let whole = service.find_whole_slice(filter);
-    let (mut rows, mut samples) = (0, 0);
+    let mut rows = 0;
+    let mut samples = 0;
     for partition in &service.partitions {
         let mut sink = |_: u32, profiles: &[ProfileRow]| {
             rows += profiles.len();
@@ -101,8 +102,10 @@ impl SeriesSets {
     }
 
     fn join(&mut self, one: usize, other: usize) {
-        let (one, other) = (self.find_root(one), self.find_root(other));
-        let (first, last) = (one.min(other), one.max(other));
+        let one = self.find_root(one);
+        let other = self.find_root(other);
+        let first = one.min(other);
+        let last = one.max(other);
         if first != last {
             self.parents[last] = first;
             self.samples[first] += self.samples[last];
@@ -112,7 +115,8 @@ impl SeriesSets {
     /// Returns the number of each series' bundle.
     fn number_bundles(mut self) -> Vec<usize> {
         let mut bundle_of = Vec::with_capacity(self.parents.len());
-        let (mut bundle, mut filled) = (0, 0);
+        let mut bundle = 0;
+        let mut filled = 0;
         for series in 0..self.parents.len() {
             let root = self.find_root(series);
             if root != series {

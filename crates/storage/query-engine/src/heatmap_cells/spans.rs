@@ -45,7 +45,8 @@ impl<'a> SpanSamples<'a> {
         for profile in batch.profiles {
             let start = self.samples.len() as u32;
             for at in profile.samples_start as usize..profile.samples_end as usize {
-                let (Some(&span_id), Some(&value)) = (batch.spans.get(at), batch.values.get(at)) else { break };
+                let Some(&span_id) = batch.spans.get(at) else { break };
+                let Some(&value) = batch.values.get(at) else { break };
                 if span_id != 0 {
                     let trace_id = batch.traces.get(at).copied().unwrap_or_default();
                     self.samples.push(Sample { span_id, trace_id, value, series });

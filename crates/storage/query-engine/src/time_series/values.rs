@@ -96,7 +96,8 @@ impl KeptStacks {
     /// Adds up the kept samples of a profile. Returns `None` if it has none.
     fn sum(&mut self, batch: &SampleBatch<'_>, profile: &ProfileRow) -> Option<i64> {
         let samples = profile.samples_start as usize..profile.samples_end as usize;
-        let (mut sum, mut has_any) = (0_i64, false);
+        let mut sum = 0_i64;
+        let mut has_any = false;
         for (&stack, &value) in batch.stacks.get(samples.clone())?.iter().zip(batch.values.get(samples)?) {
             let Some(known) = self.is_kept.get_mut(stack as usize) else {
                 self.has_met_unknown_stack = true;
