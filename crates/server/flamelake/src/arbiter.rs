@@ -87,7 +87,7 @@ pub(crate) async fn check_store(bucket: &Bucket, settings: &ServerSettings, cloc
         bucket
             .probe_put_if_absent()
             .await
-            .context("cannot start, because the test of the bucket failed (it checks that a write can be told not to overwrite an existing object). Check the storage.* settings and the bucket's permissions")?;
+            .context("cannot start, because the test of the bucket failed (it writes, reads, lists and deletes a few objects). Check the storage.* settings and the bucket's permissions")?;
         sweep(bucket).await;
         warn_of_versions(bucket, settings).await;
         anyhow::Ok(())

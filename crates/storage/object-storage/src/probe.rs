@@ -31,8 +31,11 @@ pub struct StoreFeatureCheck {
 
 impl Bucket {
     /// Checks that the store's conditional creates are atomic. For each of several keys, the probe sends two concurrent creates and then a
-    /// third. Only one may succeed, the object must hold its bytes, and a listing must show it. The probe also lists from a key, and reads a
-    /// size and a byte range. An error says what to do. This takes about 40 small requests.
+    /// third. Only one may succeed, the object must hold its bytes, and a listing must show it. The probe also lists from a key. An error
+    /// says what to do. This takes about 40 small requests.
+    ///
+    /// A store that fails one of these tests would lose data without an error. Other defects make requests fail, so only
+    /// [`check_required_store_features`](Self::check_required_store_features) looks for them.
     ///
     /// A local folder on a full disk passes without being checked, so that its data can still be read. That is safe, because a folder
     /// creates objects with hard links. Without support for those, creates fail instead of overwriting.
@@ -125,6 +128,9 @@ impl Bucket {
         if self.get(&source).await? != "newer" {
             return unusable("an overwritten object was read back with its old content");
         }
+        if self.get_object_metadata(&source).await?.is_none_or(|metadata| metadata.bytes != "newer".len() as u64) {
+            return unusable("HEAD does not return the size of an object that was just written");
+        }
         let can_copy =
             self.copy(&source, &target).await.is_ok() && self.get(&target).await.is_ok_and(|it| it == "newer");
         self.delete(&source).await?;
@@ -140,26 +146,11 @@ impl Bucket {
         }
     }
 
-    /// Tests the ways in which the objects `keys` of `folder` are read, other than whole.
-    async fn probe_reads(&self, folder: &str, keys: &[String]) -> Result<(), StorageError> {
-        let prefix = format!("{folder}/");
-        let first = &keys[0];
-        let range = 1..3;
-        let (later, metadata, whole, part) = futures::join!(
-            self.list_after(&prefix, Some(first)),
-            self.get_object_metadata(first),
-            self.get(first),
-            self.get_ranges(first, std::slice::from_ref(&range)),
-        );
-        let whole = whole?;
-        if !later?.iter().map(|entry| &entry.key).eq(&keys[1..]) {
+    /// Tests a listing that starts after the first of the objects `keys` of `folder`.
+    async fn probe_listing_from_key(&self, folder: &str, keys: &[String]) -> Result<(), StorageError> {
+        let later = self.list_after(&format!("{folder}/"), Some(&keys[0])).await?;
+        if !later.iter().map(|entry| &entry.key).eq(&keys[1..]) {
             return unusable("LIST from a key (start-after) does not return the later objects");
-        }
-        if metadata?.is_none_or(|metadata| metadata.bytes != whole.len() as u64) {
-            return unusable("HEAD does not return the size of an object that was just written");
-        }
-        if part?.first().map(|part| &part[..]) != whole.get(1..3) {
-            return unusable("a read of a byte range returns other bytes");
         }
         Ok(())
     }
@@ -221,7 +212,7 @@ impl Bucket {
         let listed: BTreeSet<String> =
             self.list(&format!("{folder}/")).await?.into_iter().map(|entry| entry.key).collect();
         if keys.iter().all(|key| listed.contains(key)) {
-            return self.probe_reads(folder, &keys).await;
+            return self.probe_listing_from_key(folder, &keys).await;
         }
         refuse("LIST does not show objects that were just written, but listings must be strongly consistent")
     }
