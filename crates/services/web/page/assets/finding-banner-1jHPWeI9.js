@@ -1,1 +1,0 @@
-import{o as e}from"./finding-page-Exg2cTEa.js";import{o as t}from"./index-CzVXfprq.js";import{C as n}from"./all-BqMZVQpC.js";var r=n();function i(){let n=e().data?.finding;return n?(0,r.jsx)(`section`,{className:`card finding-banner`,"aria-label":`Finding`,children:(0,r.jsx)(`ul`,{className:`finding-list`,children:(0,r.jsx)(t,{finding:n})})}):null}export{i as FindingBanner};
