@@ -19,7 +19,7 @@ use flamelake_call_tree::top_k::{CallPathId, SumSet};
 use flamelake_query_model::function_series::SelfOrTotal;
 
 use self::function_trie::{FunctionTrie, NumberedPaths};
-use self::functions::{FunctionNumbers, match_anonymous};
+use self::functions::{FunctionNumbers, list_sides};
 pub use self::rows::ComparisonRowScope;
 use self::rows::{Row, TestedFunctions};
 use self::side_values::SideValues;
@@ -136,14 +136,15 @@ impl ComparisonTable {
         }
         let sums = sides.each_ref().map(|side| &side.sums[..]);
 
-        paths.set_anonymous(match_anonymous(&paths.stored, sums));
+        let name_sides = list_sides(&paths.stored, sums);
+        paths.match_anonymous(|name, side| name_sides[name as usize] & [IN_BASELINE, IN_CANDIDATE][side] != 0);
         let call_paths = CallPaths::from_values(typical_value_per_sample, &mut paths, sums);
         let places = call_paths.locate_paths(&paths);
         let totals = sides.each_ref().map(|side| side.total() / call_paths.sample);
         let columns = [0, 1].map(|side| call_paths.add_up(&places, sides[side].divide(totals[side]), 1.0));
         let path_shares = sides.each_ref().map(|side| side.divide_in_integers(WHOLE));
 
-        let (numbers, names) = FunctionNumbers::new(&mut paths, sums);
+        let (numbers, names) = FunctionNumbers::new(&mut paths, &name_sides);
         let replacements = Replacements::find(&call_paths, columns.each_ref(), are_waits);
         let numbered = NumberedPaths { paths: &paths, call_paths: &call_paths, places: &places, numbers: &numbers };
         let all: Vec<_> = (0..numbers.count()).collect();

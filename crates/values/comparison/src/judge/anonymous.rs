@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use flamelake_call_tree::tree::Tree;
 use foldhash::HashSet;
 
-use super::names::{POSITION_MARK, stable_name};
+use super::names::{POSITION_MARK, has_position, stable_name};
 use super::numbered::NumberedName;
 
 /// A function with this share of a version's cost is expected to occur in each part of the version's time.
@@ -25,7 +25,7 @@ struct Position {
 
 /// Splits the name of an anonymous function into the name of its family, and its position.
 fn split_position(name: &str) -> Option<(String, Position)> {
-    if !name.contains(POSITION_MARK) {
+    if !has_position(name) {
         let NumberedName { family, order } = NumberedName::parse(name)?;
         return Some((stable_name(&family).into_owned(), Position { line: order, column: 0 }));
     }
@@ -37,6 +37,29 @@ fn split_position(name: &str) -> Option<(String, Position)> {
 /// Returns the name under which an anonymous function counts as one with others. Returns `None` for any other function.
 pub(crate) fn family_of(name: &str) -> Option<String> {
     split_position(name).map(|(family, _)| family)
+}
+
+/// The name of an anonymous function, with its parts. Such names sort by their family.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct AnonymousName {
+    family: String,
+    text: String,
+    position: Position,
+    /// Whether the position is the number of a compiler.
+    is_numbered: bool,
+}
+
+impl AnonymousName {
+    /// Returns `None` for any other function.
+    pub(super) fn parse(name: &str) -> Option<Self> {
+        let (family, position) = split_position(name)?;
+        Some(Self { family, text: name.to_owned(), position, is_numbered: !has_position(name) })
+    }
+
+    /// Returns the memory of the texts in bytes.
+    pub(super) fn text_bytes(&self) -> usize {
+        self.family.len() + self.text.len()
+    }
 }
 
 /// Maps each position of one family to the one that stands for its function. `builds` have the positions of each build, the oldest first.
@@ -135,32 +158,52 @@ pub struct AnonymousFunctions(BTreeMap<String, String>);
 impl AnonymousFunctions {
     /// Matches the functions of `builds`, the oldest first.
     pub fn match_builds(builds: &[BuildNames]) -> Self {
-        let mut families = BTreeMap::<String, Vec<BTreeSet<Position>>>::new();
-        for (index, build) in builds.iter().enumerate() {
-            for (family, position) in build.iter().filter_map(|name| split_position(name)) {
-                families.entry(family).or_insert_with(|| vec![BTreeSet::new(); builds.len()])[index].insert(position);
+        let all: BTreeSet<_> = builds.iter().flatten().collect();
+        let mut names: Vec<_> = all.into_iter().filter_map(|name| AnonymousName::parse(name)).collect();
+        names.sort_unstable();
+        let names: Vec<_> = names.iter().map(|name| (name, name.text.as_str())).collect();
+        Self::match_sorted(&names, builds.len(), |text, build| builds[build].contains(text))
+    }
+
+    /// Like [`Self::match_builds`], for sorted names that are already parsed. Each has a key, for which `is_in_build` tells whether the
+    /// build with an index has that name.
+    pub(super) fn match_sorted<Key: Copy>(
+        names: &[(&AnonymousName, Key)],
+        build_count: usize,
+        is_in_build: impl Fn(Key, usize) -> bool,
+    ) -> Self {
+        let mut functions = Self::default();
+        for family in names.chunk_by(|(left, _), (right, _)| left.family == right.family) {
+            let has_only_in =
+                |one, other| family.iter().any(|(_, key)| is_in_build(*key, one) && !is_in_build(*key, other));
+            let may_have_moved = (1..build_count).any(|new| has_only_in(new - 1, new) && has_only_in(new, new - 1));
+            // A large program has thousands of families, and most of them keep their numbers.
+            if !may_have_moved && family.iter().all(|(name, _)| name.is_numbered) {
+                continue;
             }
+            let list_names = |build| family.iter().filter(|(_, key)| is_in_build(*key, build)).map(|it| it.0).collect();
+            functions.add_family(&(0..build_count).map(list_names).collect::<Vec<_>>());
         }
-        let matches: BTreeMap<_, _> =
-            families.into_iter().map(|(family, builds)| (family, match_positions(&builds))).collect();
-        let mut newest_names = BTreeMap::new();
-        let mut names = BTreeMap::new();
+        functions
+    }
+
+    /// Matches the functions of one family. `builds` have the names of each build, the oldest first.
+    fn add_family(&mut self, builds: &[Vec<&AnonymousName>]) {
+        let positions: Vec<_> = builds.iter().map(|names| names.iter().map(|name| name.position).collect()).collect();
+        let matches = match_positions(&positions);
+        let mut newest_names = BTreeMap::<Position, Cow<'_, str>>::new();
         for name in builds.iter().rev().flatten() {
-            let Some((family, position)) = split_position(name) else { continue };
-            let is_numbered = !name.contains(POSITION_MARK);
-            let common = match matches[&family].get(&position) {
-                Some(function) => {
-                    let own = if is_numbered { stable_name(name).into_owned() } else { name.clone() };
-                    newest_names.entry((family, *function)).or_insert(own).clone()
-                }
-                None => family,
+            let stable = stable_name(&name.text);
+            let own = || if name.is_numbered { stable.clone() } else { Cow::Borrowed(name.text.as_str()) };
+            let common: &str = match matches.get(&name.position) {
+                Some(function) => newest_names.entry(*function).or_insert_with(own),
+                None => &name.family,
             };
             // Without an entry, a numbered function keeps its number, and a function of Node.js loses its position.
-            if common != stable_name(name) {
-                names.insert(name.clone(), common);
+            if common != stable {
+                self.0.insert(name.text.clone(), common.to_owned());
             }
         }
-        Self(names)
     }
 
     /// Lets all anonymous functions in the file of `name` count as one.

@@ -1,13 +1,17 @@
 //! Gives a function the same name in every build and process.
 
 use std::borrow::Cow;
+use std::sync::LazyLock;
 
 use flamelake_frame_kinds::frame_kind::FrameKind;
 use flamelake_frame_names::frame_name::FrameName;
+use regex_automata::meta::Regex;
 
 /// Substrings that mark the generated part of a function name, as in Java's `$$Lambda`. The text after such a marker differs between
 /// processes or builds.
-const UNSTABLE_AFTER: [&str; 6] = ["$$Lambda", "GeneratedMethodAccessor", "$Proxy", "LambdaForm$", "+0x", ".llvm."];
+static UNSTABLE_AFTER: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"\$\$Lambda|GeneratedMethodAccessor|\$Proxy|LambdaForm\$|\+0x|\.llvm\.").expect("the pattern is valid")
+});
 /// Node.js names an anonymous function after its line and column, as in `(anonymous:L#34:C#20)`.
 pub(crate) const POSITION_MARK: &str = ":L#";
 /// The length of the hash that ends a Rust symbol, with its `::h`.
@@ -28,19 +32,22 @@ pub(crate) fn stable_name(name: &str) -> Cow<'_, str> {
     name
 }
 
+/// Whether `name` is that of an anonymous function of Node.js.
+pub(crate) fn has_position(name: &str) -> bool {
+    // The search for one character is many times faster, and rules out most names.
+    name.contains('#') && name.contains(POSITION_MARK)
+}
+
 /// Removes hashes, addresses and source locations from a name, including those that the decoders of earlier Flamelake
 /// releases left in it.
 fn remove_build_details(name: &str) -> Cow<'_, str> {
-    if name.contains(POSITION_MARK)
+    if has_position(name)
         && let Some((start, _)) = name.split_once(POSITION_MARK)
     {
         return format!("{start} functions)").into();
     }
-    // Check with `contains` first. It is many times faster than `find`, and few names contain one of the markers.
-    if let Some(end) =
-        UNSTABLE_AFTER.iter().filter(|mark| name.contains(*mark)).find_map(|mark| Some(name.find(mark)? + mark.len()))
-    {
-        return name[..end].trim_end_matches("+0x").into();
+    if let Some(mark) = UNSTABLE_AFTER.find(name) {
+        return name[..mark.end()].trim_end_matches("+0x").into();
     }
     let is_hash = |end: &str| end.strip_prefix("::h").is_some_and(|hash| hash.bytes().all(|it| it.is_ascii_hexdigit()));
     let parts = name.len().checked_sub(RUST_HASH_BYTES).and_then(|at| name.split_at_checked(at));

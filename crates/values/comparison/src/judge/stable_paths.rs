@@ -8,7 +8,7 @@ use std::cell::OnceCell;
 use flamelake_call_tree::top_k::{CallPathId, CallPathInterner};
 use flamelake_call_tree::tree::{NameId, NameInterner};
 
-use super::anonymous::AnonymousFunctions;
+use super::anonymous::{AnonymousFunctions, AnonymousName};
 use super::names::is_overhead;
 
 /// The memory for one stored name in the lists of [`StablePaths`], in bytes.
@@ -18,6 +18,10 @@ const NAME_BYTES: usize = 2 * size_of::<NameId>() + 1;
 #[derive(Debug, Default)]
 pub struct StablePaths {
     pub(crate) stored: CallPathInterner,
+    /// The stored names that are those of anonymous functions, sorted.
+    anonymous_names: Vec<(AnonymousName, NameId)>,
+    /// The number of stored names that were examined for `anonymous_names`.
+    examined_names: usize,
     /// The anonymous functions that keep separate names.
     anonymous: AnonymousFunctions,
     /// Has all stable names. It gets paths only if several stored names have the same stable name.
@@ -35,11 +39,29 @@ pub struct StablePaths {
 }
 
 impl StablePaths {
+    /// Matches the anonymous functions of two builds. `is_in_build` tells whether the build 0 or 1 has a stored name.
+    pub(crate) fn match_anonymous(&mut self, is_in_build: impl Fn(NameId, usize) -> bool) {
+        let names = self.stored.names();
+        let known = self.anonymous_names.len();
+        let new_ids = self.examined_names as NameId..names.len() as NameId;
+        self.anonymous_names.extend(new_ids.filter_map(|id| Some((AnonymousName::parse(names.get(id))?, id))));
+        self.examined_names = names.len();
+        if self.anonymous_names.len() > known {
+            // The stable sort is faster here, because the known names are sorted.
+            self.anonymous_names.sort();
+        }
+        let sorted: Vec<_> = self.anonymous_names.iter().map(|(name, id)| (name, *id)).collect();
+        self.set_anonymous(AnonymousFunctions::match_sorted(&sorted, 2, is_in_build));
+    }
+
     /// Sets the anonymous functions that keep separate names. If these have changed, all stable names must be found again.
     pub(crate) fn set_anonymous(&mut self, anonymous: AnonymousFunctions) {
         if anonymous != self.anonymous {
-            let stored = std::mem::take(&mut self.stored);
-            *self = Self { stored, anonymous, first_calls: self.first_calls, ..Self::default() };
+            self.anonymous = anonymous;
+            self.stable = CallPathInterner::default();
+            self.stable_names.clear();
+            self.stable_paths.clear();
+            self.order.clear();
         }
     }
 
@@ -105,6 +127,8 @@ impl StablePaths {
     /// Estimates the memory in bytes.
     pub fn memory_bytes(&self) -> usize {
         let lists = self.stable_names.len() * NAME_BYTES + size_of_val(&self.stable_paths[..]);
-        self.stored.memory_bytes() + self.stable.memory_bytes() + lists
+        let texts: usize = self.anonymous_names.iter().map(|(name, _)| name.text_bytes()).sum();
+        let anonymous = size_of_val(&self.anonymous_names[..]) + texts;
+        self.stored.memory_bytes() + self.stable.memory_bytes() + lists + anonymous
     }
 }

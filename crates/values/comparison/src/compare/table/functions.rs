@@ -8,7 +8,6 @@ use flamelake_call_tree::tree::NameId;
 use flamelake_frame_names::frame_name::FrameName;
 
 use super::{IN_BASELINE, IN_BOTH, IN_CANDIDATE};
-use crate::judge::anonymous::{AnonymousFunctions, BuildNames, family_of};
 use crate::judge::call_paths::CallPaths;
 use crate::judge::runtime_work::COLLECTOR;
 use crate::judge::stable_paths::StablePaths;
@@ -35,12 +34,11 @@ struct StoredName<'a> {
 }
 
 impl FunctionNumbers {
-    /// Numbers the functions in the stacks that have a cost, and also returns the name to show for each number. `sums` has the self value
-    /// of each path on each side.
+    /// Numbers the functions in the stacks that have a cost, and also returns the name to show for each number. `sides` is the result of
+    /// [`list_sides`].
     ///
     /// If the baseline or the candidate has several names for one function, the name to show omits the line number or address.
-    pub(super) fn new(paths: &mut StablePaths, sums: [&[i64]; 2]) -> (Self, Vec<String>) {
-        let sides = list_sides(&paths.stored, sums);
+    pub(super) fn new(paths: &mut StablePaths, sides: &[u8]) -> (Self, Vec<String>) {
         let mut order = paths.sort_names();
         order.retain(|name| sides[*name as usize] != 0);
         let paths = &*paths;
@@ -92,8 +90,9 @@ impl FunctionNumbers {
     }
 }
 
-/// Returns for each name on which sides it occurs in a stack with a non-zero cost, as in [`StoredName::sides`].
-fn list_sides(paths: &CallPathInterner, [before, after]: [&[i64]; 2]) -> Vec<u8> {
+/// Returns for each name on which sides it occurs in a stack with a non-zero cost, as in [`StoredName::sides`]. `before` and `after`
+/// have the self value of each path.
+pub(super) fn list_sides(paths: &CallPathInterner, [before, after]: [&[i64]; 2]) -> Vec<u8> {
     let mut of_paths: Vec<_> =
         before.iter().zip(after).map(|it| u8::from(*it.0 != 0) | u8::from(*it.1 != 0) << 1).collect();
     let mut of_names = vec![0; paths.names().len()];
@@ -123,21 +122,6 @@ fn tell_apart_by_file(variants: &mut [StoredName<'_>]) {
         }
     }
     variants.sort_unstable();
-}
-
-/// Matches the anonymous functions of the two sides. `sums` has the self value of each path on each side.
-pub(super) fn match_anonymous(paths: &CallPathInterner, sums: [&[i64]; 2]) -> AnonymousFunctions {
-    let names = paths.names();
-    let anonymous: Vec<_> = (0..names.len() as NameId).filter(|id| family_of(names.get(*id)).is_some()).collect();
-    if anonymous.is_empty() {
-        return AnonymousFunctions::default();
-    }
-    let sides = list_sides(paths, sums);
-    let list_names = |side: u8| {
-        let of_side = anonymous.iter().filter(|id| sides[**id as usize] & side != 0);
-        of_side.map(|id| names.get(*id).to_owned()).collect::<BuildNames>()
-    };
-    AnonymousFunctions::match_builds(&[IN_BASELINE, IN_CANDIDATE].map(list_names))
 }
 
 /// `variants` are the sorted names of one function.
