@@ -2,8 +2,8 @@ apiVersion: v2
 name: flamelake
 description: Continuous-profiling database that speaks Grafana Pyroscope's public API
 type: application
-version: 0.8.0
-appVersion: 0.8.0
+version: 0.9.0
+appVersion: 0.9.0
 kubeVersion: ">=1.25.0-0"
 keywords: [profiling, continuous-profiling, pyroscope, pprof, flamegraph, observability]
 annotations:

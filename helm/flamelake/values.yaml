@@ -4,7 +4,7 @@
 # Values have the same names as in the Pyroscope chart where they mean the same. `pyroscope:` is accepted in place of `flamelake:`.
 
 # Do not set this. It shows the templates whether `helm upgrade --reuse-values` has kept the defaults of an earlier release.
-defaultsOf: 0.8.0-0c1bd282
+defaultsOf: 0.9.0-0c1bd282
 
 nameOverride: ""
 fullnameOverride: ""

@@ -1,5 +1,5 @@
 # Written from values.yaml by `make docs`.
-defaultsOf: 0.8.0-0c1bd282
+defaultsOf: 0.9.0-0c1bd282
 nameOverride: ""
 fullnameOverride: ""
 architecture:
