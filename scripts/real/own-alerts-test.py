@@ -88,7 +88,8 @@ def check_storm(alertmanager: str, texts: list[str]) -> None:
     wait_for("a storm is answered", lambda: sum(text.count("Storm") for text in texts))
     time.sleep(130)
     answers = sum(text.count("Storm") for text in texts)
-    assert answers <= 100 and len(texts) - before <= 3, texts[before:]
+    # A chat gets one message a minute, and up to four early ones.
+    assert answers <= 100 and len(texts) - before <= 3 + 4, texts[before:]
     print(f"ok  {STORM} alerts gave {answers} lines in {len(texts) - before} messages")
 
 

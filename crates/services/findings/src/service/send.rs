@@ -33,7 +33,7 @@ pub(crate) use self::row::shorten;
 use crate::config::{FindingsConfig, parse_url};
 use crate::error::FindingsConfigError;
 
-/// The pause between two messages to a chat, and between two repeats of an alert. Prometheus repeats its alerts as often.
+/// The usual pause between two messages to a chat, and between two repeats of an alert. Prometheus repeats its alerts as often.
 const PACE: Duration = Duration::from_secs(60);
 
 /// What all senders of a process share.

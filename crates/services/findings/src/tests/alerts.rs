@@ -147,6 +147,23 @@ async fn a_storm_costs_one_query_and_gives_a_few_messages() {
 }
 
 #[tokio::test]
+async fn the_answers_of_tenants_that_share_a_chat_wait_only_in_a_storm() {
+    let team = Team::start().await;
+    let mut messages = Vec::new();
+    for second in 0..300 {
+        if second < 90 || [250, 251].contains(&second) {
+            let tenant = TenantId::parse(&format!("team-{second}")).unwrap();
+            team.findings.take_alerts(&tenant, None, vec![alert("Slow", "s0", 1, "07:58")]).await.unwrap();
+        }
+        send(&team.findings).await;
+        let new = team.chat.count_lines().split_off(messages.len());
+        messages.extend(new.into_iter().map(|[answers, _]| (second, answers)));
+        team.world.clock.advance(Duration::from_secs(1));
+    }
+    assert_eq!(messages, [(0, 1), (1, 1), (2, 1), (6, 4), (22, 16), (82, 60), (142, 7), (250, 1), (251, 1)]);
+}
+
+#[tokio::test]
 async fn a_delete_erases_the_alerts_of_its_service() {
     let team = Team::start().await;
     team.play(None, &[alert("SecretName", "s1", 1, "08:00")]).await;

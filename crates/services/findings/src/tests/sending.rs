@@ -1,5 +1,6 @@
 //! Tests receivers that are slow, failing or particular.
 
+use flamelake_detection::finding::Harm;
 use flamelake_object_storage::faulty::{StorageFault, StorageOperation};
 use tokio_util::sync::CancellationToken;
 
@@ -7,6 +8,12 @@ use super::*;
 
 fn leak(service: &str) -> Verdict {
     found(FindingKind::Leak, service, "keep", NOW_MS)
+}
+
+fn pile_up(service: &str) -> Verdict {
+    let mut fault = incident(service, "main.reserve", NOW_MS, NOW_MS);
+    fault.finding.harm = Some(Harm::PileUp);
+    Verdict::Fault(Box::new(fault))
 }
 
 async fn start_chat() -> (World, TestReceiver, FindingsService) {
@@ -36,16 +43,33 @@ async fn a_chat_gets_its_first_message_at_once_and_then_one_a_minute() {
 }
 
 #[tokio::test]
+async fn harm_does_not_wait_for_the_pause_after_milder_findings() {
+    let (world, chat, findings) = start_chat().await;
+    for verdict in [leak("a"), leak("b"), pile_up("c")] {
+        world.store(&findings, &[verdict]).await;
+        send_for(&world, &findings, 1).await;
+    }
+    assert_eq!(chat.count_lines(), [[1, 0], [2, 0]]);
+    world.store(&findings, &[leak("d")]).await;
+    send_for(&world, &findings, 59).await;
+    assert_eq!(chat.list_messages().len(), 2);
+    send(&findings).await;
+    assert_eq!(chat.count_lines(), [[1, 0], [2, 0], [1, 0]]);
+}
+
+#[tokio::test]
 async fn nothing_is_posted_during_a_retry_after() {
     for time in ["300", "Fri, 15 Jan 2027 08:05:00 GMT"] {
         let (world, chat, findings) = start_chat().await;
         chat.set(Mood::RetryAfter(time));
         world.store(&findings, &[leak("cart")]).await;
-        send_for(&world, &findings, 300).await;
+        send_for(&world, &findings, 10).await;
+        world.store(&findings, &[pile_up("mail")]).await;
+        send_for(&world, &findings, 290).await;
         assert_eq!(chat.received.lock().requests, 1);
         chat.set(Mood::Up);
         send(&findings).await;
-        assert_eq!(chat.count_lines(), [[1, 0]]);
+        assert_eq!(chat.count_lines(), [[2, 0]]);
     }
 }
 

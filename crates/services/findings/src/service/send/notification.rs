@@ -77,6 +77,15 @@ impl<'a> ReceiverView<'a> {
         self.list_pending().next().is_some() || self.list_unanswered().next().is_some()
     }
 
+    /// Whether a chat has yet to hear of harm, or to get the answer to an alert. The engineer on call is waiting for these.
+    pub(super) fn has_urgent(self) -> bool {
+        let is_harm = |(notification, stored): (PendingNotification, &StoredFinding)| {
+            notification != PendingNotification::End && stored.finding.harm.is_some()
+        };
+        let is_chat = self.receiver.address.format == Format::Slack;
+        is_chat && (self.list_pending().any(is_harm) || self.list_unanswered().next().is_some())
+    }
+
     /// A chat gets only changes.
     fn choose_for_chat(self, stored: &StoredFinding) -> Option<PendingNotification> {
         let notification = match stored.find_log_entry(&self.receiver.name).filter(|logged| logged.is_open) {

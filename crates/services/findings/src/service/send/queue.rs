@@ -21,7 +21,7 @@ use super::chat::ChatSender;
 use super::notification::ReceiverView;
 use super::post::Failure;
 use super::receiver::{Address, Format, Receiver, Receivers};
-use super::round::Pause;
+use super::round::Pacer;
 use crate::service::keep::document::FindingsDocument;
 use crate::service::{CLOCK_POLL, FindingsService};
 
@@ -38,9 +38,11 @@ pub(super) struct Queues {
 struct Queue {
     /// The tenants that may have pending notifications.
     waiting: BTreeSet<TenantId>,
+    /// Whether one of them is urgent.
+    has_urgent: bool,
     /// `None` while it sends.
     sender: Option<Sender>,
-    pause: Pause,
+    pacer: Pacer,
     /// The reason for which the last request failed.
     failure: Option<String>,
 }
@@ -57,12 +59,19 @@ impl Queue {
             Format::Slack => Sender::Chat(ChatSender::default()),
             Format::Alertmanager => Sender::Alerts(AlertSender::default()),
         };
-        Self { waiting: BTreeSet::new(), sender: Some(sender), pause: Pause::default(), failure: None }
+        Self {
+            waiting: BTreeSet::new(),
+            has_urgent: false,
+            sender: Some(sender),
+            pacer: Pacer::default(),
+            failure: None,
+        }
     }
 
     fn is_due(&self, clock: &SharedClock) -> bool {
         let must_repeat = matches!(&self.sender, Some(Sender::Alerts(sender)) if sender.must_repeat(clock));
-        self.pause.is_over(clock) && (must_repeat || !self.waiting.is_empty())
+        let is_regular = self.pacer.is_pause_over(clock) && (must_repeat || !self.waiting.is_empty());
+        is_regular || self.has_urgent && self.pacer.is_urgent_pause_over(clock)
     }
 
     fn is_done(&self, clock: &SharedClock) -> bool {
@@ -71,7 +80,7 @@ impl Queue {
             Some(Sender::Alerts(sender)) => sender.is_empty(),
             None => false,
         };
-        is_sender_done && self.waiting.is_empty() && self.pause.is_over(clock)
+        is_sender_done && self.waiting.is_empty() && self.pacer.is_pause_over(clock)
     }
 }
 
@@ -93,8 +102,12 @@ impl FindingsService {
             // Remove in 0.10.0: a querier of 0.8.0 posts to the chats of all tenants, so it would repeat our messages.
             let is_left_to_others = receiver.address.format == Format::Slack && self.deps.peers.has_previous_querier();
             if view.has_pending() && !is_left_to_others {
+                let has_urgent = view.has_urgent();
                 let new = || Queue::new(receiver.address.format);
-                by_address.lock().entry(receiver.address.clone()).or_insert_with(new).waiting.insert(tenant.clone());
+                let mut queues = by_address.lock();
+                let queue = queues.entry(receiver.address.clone()).or_insert_with(new);
+                queue.waiting.insert(tenant.clone());
+                queue.has_urgent |= has_urgent;
                 has_pending.notify_one();
             }
         }
@@ -130,6 +143,7 @@ impl FindingsService {
         let mut rounds = Vec::<BoxFuture<'_, ()>>::new();
         for (address, queue) in queues.iter_mut().filter(|(_, queue)| queue.is_due(clock)) {
             if let Some(sender) = queue.sender.take() {
+                queue.pacer.begin_round(std::mem::take(&mut queue.has_urgent), clock);
                 rounds.push(Box::pin(self.send(address.clone(), sender, std::mem::take(&mut queue.waiting))));
             }
         }
@@ -145,20 +159,20 @@ impl FindingsService {
         let mut queues = self.outbox.queues.by_address.lock();
         let Some(queue) = queues.get_mut(&address) else { return };
         let host = address.url.host_str();
-        match round.outcome {
+        match &round.outcome {
             Some(Err(Failure { reason, retry_after, .. })) => {
-                if queue.failure.as_ref() != Some(&reason) {
+                if queue.failure.as_ref() != Some(reason) {
                     warn!(tenant = first, host, reason, "cannot deliver findings to a receiver; will retry");
                 }
-                queue.failure = Some(reason);
-                round.pause = round.pause.max(retry_after);
+                queue.failure = Some(reason.clone());
+                round.pause = round.pause.max(*retry_after);
             }
             Some(Ok(())) if queue.failure.take().is_some() => info!(host, "a receiver accepts findings again"),
             _ => {}
         }
         queue.sender = Some(sender);
         queue.waiting.append(&mut round.unfinished);
-        queue.pause = Pause::begin(round.pause, &self.deps.clock);
+        queue.pacer.end_round(&round, &self.deps.clock);
     }
 
     /// Reads the tenant's receiver at `address`, and its newest findings. Returns `None` if it no longer has that receiver.
