@@ -8,6 +8,7 @@
 
 mod processes;
 mod machine_pool;
+mod slices;
 mod totals;
 
 use std::collections::hash_map::Entry;
@@ -26,6 +27,7 @@ use flamelake_runtime::yield_to_other_tasks;
 use foldhash::fast::RandomState;
 
 use self::processes::{Processes, add_differences, add_thread_labels};
+use self::slices::{RowSample, SAMPLED_SERIES_MAX};
 use self::totals::{Piece, Totals};
 use crate::bounds::check_points;
 use crate::groups::{Groups, NumberBySeries};
@@ -207,16 +209,46 @@ impl Scan<'_> {
     /// Reads the single profiles of the times that have no precomputed summaries.
     async fn read_rows(&mut self, pass: &mut Pass<'_>, plan: &ProfileTotalsReadPlan) -> Result<(), ProfileSourceError> {
         let Pass { partition, processes, .. } = *pass;
-        let Self { source, cells, .. } = *self;
+        let source = self.source;
         if source.sums().is_some() && !plan.gaps.is_empty() {
             // Make the source decode and cache its prefetched table of profiles, by reading an empty list of series from it. Otherwise
             // every query would fetch that table again.
             source.profiles(partition.part, &[], self.filter.from, self.filter.to, &mut |_, _| {}).await?;
         }
+        // Several gaps are the short times between precomputed summaries.
+        let [gap] = plan.gaps[..] else { return self.read_rows_during(pass, &plan.gaps).await };
+        for slice in self.cut_into_slices(partition, &processes.selected, gap).await? {
+            self.read_rows_during(pass, &[slice]).await?;
+        }
+        Ok(())
+    }
+
+    /// Cuts `gap` into slices, whose number depends on the rows that a few of the `series` have in it.
+    async fn cut_into_slices(
+        &mut self,
+        partition: &SelectedPartition,
+        series: &[u32],
+        gap: (i64, i64),
+    ) -> Result<Vec<(i64, i64)>, ProfileSourceError> {
+        // So few series are not worth reading twice.
+        if series.len() <= SAMPLED_SERIES_MAX {
+            return Ok(vec![gap]);
+        }
+        let sampled: Vec<_> = series.iter().copied().step_by(series.len().div_ceil(SAMPLED_SERIES_MAX)).collect();
+        let (from, to) = self.cells.intersect_with(gap.0..=gap.1).into_inner();
+        let mut sample = RowSample::default();
+        self.source.profiles(partition.part, &sampled, from, to, &mut |_, rows| sample.add(rows)).await?;
+        Ok(sample.cut(gap, sampled.len(), series.len()))
+    }
+
+    /// Reads the single profiles of some `times`, each given by its first and last millisecond.
+    async fn read_rows_during(&mut self, pass: &mut Pass<'_>, times: &[(i64, i64)]) -> Result<(), ProfileSourceError> {
+        let Pass { partition, processes, .. } = *pass;
+        let Self { source, cells, .. } = *self;
         self.first_series.clear();
         for (is_selected, all) in [(true, &processes.selected), (false, &processes.others)] {
             for some in all.chunks(SERIES_PER_CALL) {
-                for &(first_ms, last_ms) in &plan.gaps {
+                for &(first_ms, last_ms) in times {
                     let (from, to) = cells.intersect_with(first_ms..=last_ms).into_inner();
                     let mut sink = |series: u32, rows: &[ProfileRow]| self.add_rows(pass, series, is_selected, rows);
                     source.profiles(partition.part, some, from, to, &mut sink).await?;
@@ -260,7 +292,7 @@ impl Scan<'_> {
 struct FirstSeries(HashMap<u64, u32, RandomState>);
 
 impl FirstSeries {
-    /// Keeps about as much room as the last partition needed, because the next one is usually alike.
+    /// Keeps about as much room as the last partition or slice needed, because the next one is usually alike.
     fn clear(&mut self) {
         let used = self.0.len();
         self.0.clear();
