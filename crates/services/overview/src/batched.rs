@@ -11,9 +11,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 
-use flamelake_model::{ErrorCode, StatusError, TenantId};
+use flamelake_model::{ErrorCode, StatusError};
 use flamelake_query_frontend::QueryFrontend;
-use flamelake_query_frontend::batcher::{BatcherHandle, PendingQuery, QueryBatcher};
+use flamelake_query_frontend::batcher::{BatchOwner, BatcherHandle, PendingQuery, QueryBatcher};
 use flamelake_query_model::query::{PartialResult, Query};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 use futures::{StreamExt as _, stream};
@@ -24,11 +24,10 @@ use self::split::{Part, find_service, join_queries, split_result, to_common_form
 /// At most this many detectors compute at once, and this many queries run. More would delay pushes and the tenant's own requests.
 const AT_ONCE: usize = 2;
 
-/// Runs the queries of one check of a tenant.
+/// Runs the queries of one check of a tenant, or those of one request about a tenant's services.
 #[derive(Debug)]
 pub(crate) struct BatchedQueries {
     api: QueryFrontend,
-    tenant: TenantId,
     batcher: Arc<QueryBatcher>,
     /// The answers that concern no single service, by the keys of their queries.
     of_tenant: Mutex<HashMap<u64, PartialResult>>,
@@ -36,11 +35,10 @@ pub(crate) struct BatchedQueries {
 }
 
 impl BatchedQueries {
-    pub(crate) fn new(api: &QueryFrontend, tenant: &TenantId) -> Self {
+    pub(crate) fn new(api: &QueryFrontend, owner: BatchOwner) -> Self {
         Self {
             api: api.clone(),
-            tenant: tenant.clone(),
-            batcher: QueryBatcher::new(AT_ONCE),
+            batcher: QueryBatcher::new(owner, AT_ONCE),
             of_tenant: Mutex::default(),
             hasher: RandomState::new(),
         }
@@ -109,6 +107,6 @@ impl BatchedQueries {
     }
 
     async fn run(&self, query: Query) -> Result<PartialResult, StatusError> {
-        self.api.execute_for_check(&self.tenant, query, &QueryMemoryAccount::default()).await
+        self.api.execute_for_owner(self.batcher.owner(), query, &QueryMemoryAccount::default()).await
     }
 }

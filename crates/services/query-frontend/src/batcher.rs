@@ -3,14 +3,26 @@
 
 use std::sync::Arc;
 
-use flamelake_model::StatusError;
+use flamelake_model::{StatusError, TenantId};
 use flamelake_query_model::query::{Kind, PartialResult, Query};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 
+use crate::request::Request;
+
+/// On whose behalf the queries of a batch run.
+#[derive(Debug)]
+pub enum BatchOwner {
+    /// The background check of this tenant.
+    Check(TenantId),
+    /// A request that has left the queue. It has no batcher itself.
+    Request(Box<Request>),
+}
+
 /// Collects the queries of the detectors of one batch.
 #[derive(Debug)]
 pub struct QueryBatcher {
+    owner: BatchOwner,
     state: Mutex<BatcherState>,
     /// Signals that a detector has begun to wait, or has ended.
     has_changed: Notify,
@@ -43,9 +55,14 @@ pub struct BatcherHandle {
 
 impl QueryBatcher {
     /// Creates a room in which at most `permits` detectors compute at once.
-    pub fn new(permits: usize) -> Arc<Self> {
+    pub fn new(owner: BatchOwner, permits: usize) -> Arc<Self> {
         let permits = Arc::new(Semaphore::new(permits));
-        Arc::new(Self { state: Mutex::default(), has_changed: Notify::new(), permits })
+        Arc::new(Self { owner, state: Mutex::default(), has_changed: Notify::new(), permits })
+    }
+
+    /// Returns on whose behalf the queries run.
+    pub fn owner(&self) -> &BatchOwner {
+        &self.owner
     }
 
     /// Adds a detector.
@@ -86,6 +103,10 @@ impl BatcherState {
 }
 
 impl BatcherHandle {
+    pub(crate) fn owner(&self) -> &BatchOwner {
+        self.batcher.owner()
+    }
+
     /// The query.
     pub async fn ask(&self, query: Query) -> Result<PartialResult, StatusError> {
         let (reply, answer) = oneshot::channel();

@@ -13,7 +13,7 @@ use flamelake_runtime::query_memory::QueryMemoryAccount;
 use futures::future::BoxFuture;
 
 use crate::QueryFrontend;
-use crate::batcher::BatcherHandle;
+use crate::batcher::{BatchOwner, BatcherHandle};
 use crate::coverage::CoverageInput;
 use crate::request::Request;
 
@@ -98,22 +98,29 @@ impl QueryFrontend {
     ) -> Result<PartialResult, StatusError> {
         // An attempt that was restarted for lack of memory keeps other such attempts waiting, so it must not wait for them.
         if request.memory.should_minimise_memory_use() {
-            return self.execute_for_check(&request.tenants[0], query, &request.memory).await;
+            return self.execute_for_owner(batcher.owner(), query, &request.memory).await;
         }
         batcher.ask(query).await
     }
 
-    /// Runs a query of the check for incidents. It waits in the tenant's queue, has a deadline of its own, and fails if its
-    /// answer is incomplete.
-    pub fn execute_for_check(
+    /// Runs a query of a batch now. That of a request is like its other queries. That of the check for incidents waits in the tenant's
+    /// queue, has a deadline of its own, and fails if its answer is incomplete.
+    pub fn execute_for_owner(
         &self,
-        tenant: &TenantId,
+        owner: &BatchOwner,
         query: Query,
         memory: &QueryMemoryAccount,
     ) -> BoxFuture<'_, Result<PartialResult, StatusError>> {
-        let request = Request { memory: memory.clone(), ..self.begin_background_request(tenant) };
+        let (request, has_left_queue) = match owner {
+            BatchOwner::Check(tenant) => (self.begin_background_request(tenant), false),
+            BatchOwner::Request(request) => (Request::clone(request), true),
+        };
+        let request = Request { memory: memory.clone(), ..request };
         Box::pin(async move {
             let execute = self.execute_any_kind(&request, query);
+            if has_left_queue {
+                return execute.await;
+            }
             // An incident must be found within minutes, so the query does not wait for the querier to become idle.
             self.run_complete(&request, QueryPriority::Interactive, execute).await
         })

@@ -10,7 +10,7 @@ use flamelake_model::label_name::SERVICE_NAME;
 use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::selector::Selector;
 use flamelake_model::sender::SenderKind;
-use flamelake_model::{Labels, TimeRange, TimestampMs};
+use flamelake_model::{Labels, TenantId, TimeRange, TimestampMs};
 use flamelake_query_frontend::fixture::api_with_answers;
 use flamelake_query_model::coverage::{Coverage, ProcessCoverage};
 use flamelake_query_model::function_series::{AllFunctionsTotalSeries, FunctionSeriesResult, FunctionTimeSeries};
@@ -91,7 +91,7 @@ async fn count_queries(services: &[&str], list_queries: impl Fn(&str) -> Vec<Que
         counted.fetch_add(1, Ordering::Relaxed);
         answer_from_model(query)
     });
-    let batched = BatchedQueries::new(&api, &TenantId::anonymous());
+    let batched = BatchedQueries::new(&api, BatchOwner::Check(TenantId::anonymous()));
     let ask = async |handle: Arc<BatcherHandle>, queries: Vec<Query>| {
         for query in queries {
             let alone = answer_from_model(&query);
@@ -144,6 +144,22 @@ async fn the_sample_labels_and_snapshots_of_one_service_stay_its_own() {
 #[tokio::test]
 async fn a_damaged_service_does_not_fail_the_others() {
     assert_eq!(count_queries(&["a", "b", "damaged"], |service| vec![ask_for_series(service, "main")]).await, 1 + 3);
+}
+
+#[tokio::test]
+async fn a_request_goes_on_without_damaged_data_and_reports_it() {
+    let api = api_with_answers(Limits::default(), answer_from_model);
+    let request = api.begin_own_request(&TenantId::anonymous());
+    let batched = BatchedQueries::new(&api, BatchOwner::Request(Box::new(request.clone())));
+    let ask = async |handle: Arc<BatcherHandle>, service: &str| {
+        let query = ask_for_series(service, "main");
+        let expected = answer_from_model(&query).result;
+        let answer = handle.ask(query).await.unwrap();
+        assert_eq!(format!("{answer:?}"), format!("{expected:?}"));
+    };
+    let detectors = ["a", "damaged"].map(|service| ask(batched.add_handle(), service));
+    tokio::join!(join_all(detectors), batched.serve());
+    assert_eq!(request.notices.list_excluded_by_query(), ["block X: cut"]);
 }
 
 #[tokio::test]

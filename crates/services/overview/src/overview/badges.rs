@@ -1,7 +1,7 @@
 //! Finds the badges that the background check has not stored (docs/design/overview.md#badges). Short samples of all services show the
 //! suspects, and the detector then judges each of them, as it does for an overview.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_detection::finding::{FindingState, TroubleKind};
 use flamelake_detection::incident::RECENT;
@@ -9,6 +9,7 @@ use flamelake_detection::overview::BadgeList;
 use flamelake_detection::overview::suspects::{FleetSamples, ProbeKind, SampleTime, Suspect, list_sample_times};
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{Labels, StatusError, label_name};
+use flamelake_query_frontend::batcher::BatchOwner;
 use flamelake_query_frontend::request::Request;
 use flamelake_query_frontend::selection::{join_first_names, missing_data_notes};
 use flamelake_query_model::query::{Query, Selection, kind};
@@ -18,7 +19,7 @@ use flamelake_readings::topic::{
     OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, group_types_for_overview, includes_idle_thread_time,
 };
 use flamelake_rpc::large_answers::run_blocking;
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 
 use super::detection::Evaluation;
 use super::incident::{BadgedService, find_service_badge};
@@ -27,10 +28,11 @@ use super::source::KindProfiles;
 use super::tenant_service::{list_key_labels, split_service_key, to_service_key};
 use super::{KINDS_MAX, StoredFindings};
 use crate::Overviews;
+use crate::batched::BatchedQueries;
 
-/// At most so many services are examined, `SERVICES_AT_ONCE` of them concurrently.
+/// At most so many services are examined, `SERVICES_AT_ONCE` of them in one batch.
 const SERVICES_MAX: usize = 50;
-const SERVICES_AT_ONCE: usize = 4;
+const SERVICES_AT_ONCE: usize = 8;
 /// At most so many kinds of measurement are sampled. The services of a fleet do not all send the same kinds.
 const FLEET_KINDS_MAX: usize = 2 * KINDS_MAX;
 
@@ -69,8 +71,7 @@ impl Overviews {
         }
         let search = BadgeSearch { api: self, request, selection: &selection, probes: &probes, findings };
         for some in suspects.chunks(SERVICES_AT_ONCE) {
-            let reads: Vec<_> = some.iter().map(|suspect| Box::pin(search.search_in_own_tenant(suspect))).collect();
-            for (badged, note) in try_join_all(reads).await? {
+            for (badged, note) in Box::pin(search.search_batch(some)).await? {
                 if let Some(BadgedService { badge, incident }) = badged {
                     list.badges.push(badge);
                     list.findings.extend(incident);
@@ -168,21 +169,43 @@ struct BadgeSearch<'a> {
 }
 
 impl<'a> BadgeSearch<'a> {
-    /// Like [`Self::find_badge`], for a suspect that is named by its key. It is examined as its own tenant would examine it.
+    /// Examines some suspects side by side. Their queries are small and alike, so those of one tenant are joined.
+    async fn search_batch(
+        &self,
+        suspects: &[Suspect],
+    ) -> Result<Vec<(Option<BadgedService>, Option<QueryResultCaveat>)>, StatusError> {
+        let mut batches = BTreeMap::new();
+        let mut searches = Vec::new();
+        for suspect in suspects {
+            let (tenant, _) = split_service_key(&suspect.service);
+            let request = tenant.map_or_else(|| self.request.clone(), |tenant| self.request.of_tenant(tenant));
+            let begin = || BatchedQueries::new(&self.api.frontend, BatchOwner::Request(Box::new(request.clone())));
+            let batcher = Some(batches.entry(tenant).or_insert_with(begin).add_handle());
+            searches.push(Box::pin(self.search_in_own_tenant(Request { batcher, ..request }, suspect)));
+        }
+        let servers: Vec<_> = batches.values().map(BatchedQueries::serve).collect();
+        let (found, _) = futures::join!(try_join_all(searches), join_all(servers));
+        found
+    }
+
+    /// Like [`Self::find_badge`], for a suspect that is named by its key. It is examined with the `request` of its own tenant. The rest of
+    /// the batch waits until that request is dropped.
     async fn search_in_own_tenant(
         &self,
+        request: Request,
         keyed: &Suspect,
     ) -> Result<(Option<BadgedService>, Option<QueryResultCaveat>), StatusError> {
         let (tenant, service) = split_service_key(&keyed.service);
         let suspect = Suspect { service: service.to_owned(), ..keyed.clone() };
-        let Some(tenant) = tenant else { return Box::pin(self.find_badge(&suspect)).await };
-        let request = &self.request.of_tenant(tenant);
+        let request = &request;
+        let search = BadgeSearch { request, ..*self };
+        let Some(tenant) = tenant else { return Box::pin(search.find_badge(&suspect)).await };
         let asked = self.selection.range;
         let Some(range) = self.api.frontend.checked_range(request, asked.start().0, asked.end().0).await? else {
             return Ok((None, None));
         };
         let selection = &Selection { range, ..self.selection.clone() };
-        let search = BadgeSearch { request, selection, ..*self };
+        let search = BadgeSearch { selection, ..search };
         let (mut badged, note) = Box::pin(search.find_badge(&suspect)).await?;
         if let Some(BadgedService { badge, incident }) = &mut badged {
             badge.tenant = Some(tenant.to_owned());

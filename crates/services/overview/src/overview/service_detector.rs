@@ -13,7 +13,7 @@ use flamelake_detection::incident::recovery::{RECOVERY_WINDOW_MS, RecoveryTest};
 use flamelake_detection::overview::Badge;
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, StatusError, TenantId, TimeRange, TimestampMs, label_name};
-use flamelake_query_frontend::batcher::BatcherHandle;
+use flamelake_query_frontend::batcher::{BatchOwner, BatcherHandle};
 use flamelake_query_frontend::request::Request;
 use flamelake_query_model::query::{Query, Selection, kind};
 use flamelake_runtime::boxed;
@@ -82,7 +82,7 @@ impl<'a> TenantMinute<'a> {
             tenant,
             until_ms,
             now_ms: api.frontend.now().0.0,
-            queries: BatchedQueries::new(&api.frontend, tenant),
+            queries: BatchedQueries::new(&api.frontend, BatchOwner::Check(tenant.clone())),
         }
     }
 
