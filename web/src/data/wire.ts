@@ -940,7 +940,7 @@ export interface components {
             memory_bytes: number;
             /** @description The functions that are involved besides `function`. For a regression, they explain the rest of the growth. For advice, they call the wasteful code. For an incident, the cost is spent in them. */
             other_functions: string[];
-            /** @description For an incident, up to four frames: where the request entered, `function`, and where the cost is spent. It can be empty. */
+            /** @description Up to four frames: where the request entered or what calls `function`, that function, and where the cost is spent. It can be empty. */
             path?: string[];
             /** @description The line of `function` to look at, if it is known. */
             place?: components["schemas"]["Place"] | null;

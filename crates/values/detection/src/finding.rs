@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 pub use self::figures::{IncidentFigures, Restarts, Symptom};
 pub use self::harm::Harm;
 pub use self::life::{Dismissal, EndedPeriod, Ending, FindingEvent, FindingEventKind};
-pub use self::row::{describe_period, write_path};
+pub use self::row::{describe_period, list_blamed_path, write_path};
 pub use self::scope::CostScope;
 pub use self::text::format_utc_minute;
 pub use self::trouble::{Trouble, TroubleKind};
@@ -123,7 +123,7 @@ pub struct Finding {
     pub labels: BTreeMap<String, String>,
     /// The function that best explains the finding. Empty if the cost of all code grew evenly.
     pub function: String,
-    /// For an incident, up to four frames: where the request entered, `function`, and where the cost is spent. It can be empty.
+    /// Up to four frames: where the request entered or what calls `function`, that function, and where the cost is spent. It can be empty.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub path: Vec<String>,
     /// The line of `function` to look at, if it is known.

@@ -1,5 +1,6 @@
 //! The columns in which the terminal, MCP and Slack show a finding.
 
+use flamelake_comparison::judge::explanation::CostGrowthExplanation;
 use flamelake_readings::report::SourceFileLine;
 
 use super::{Finding, Harm};
@@ -7,6 +8,16 @@ use super::{Finding, Harm};
 /// Says when a trouble showed: `since 14:05`, or `from 14:05 to 14:20` if it is over.
 pub fn describe_period(since: &str, end: Option<&str>) -> String {
     end.map_or_else(|| format!("since {since}"), |end| format!("from {since} to {end}"))
+}
+
+/// Lists the call path of a `function` that a comparison blames: the own code that calls it, the function, and where its additional cost
+/// is spent. The path is empty if the comparison names no other function.
+pub fn list_blamed_path(function: &str, explanation: &CostGrowthExplanation) -> Vec<String> {
+    let CostGrowthExplanation { called_by, calls, spent_in, .. } = explanation;
+    let frames = [called_by.as_str(), function, calls, spent_in];
+    let mut path: Vec<_> = frames.into_iter().filter(|frame| !frame.is_empty()).map(str::to_owned).collect();
+    path.dedup();
+    if function.is_empty() || path.len() == 1 { Vec::new() } else { path }
 }
 
 /// Joins the frames of a call path, with the line of its `function`: `get_releases › release_json, app.py:34 › execute`. Without a
@@ -38,6 +49,22 @@ impl Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_blamed_function_stands_between_its_caller_and_its_costly_callees() {
+        for (function, [called_by, calls, spent_in], expected) in [
+            ("price", ["", "", "json.Marshal"], "price json.Marshal"),
+            ("price", ["", "audit", "log.Print"], "price audit log.Print"),
+            ("price", ["", "log.Print", "log.Print"], "price log.Print"),
+            ("json.indent", ["price", "", ""], "price json.indent"),
+            ("price", ["", "", ""], ""),
+            ("", ["", "audit", "log.Print"], ""),
+        ] {
+            let [called_by, calls, spent_in] = [called_by, calls, spent_in].map(str::to_owned);
+            let explanation = CostGrowthExplanation { called_by, calls, spent_in, ..CostGrowthExplanation::default() };
+            assert_eq!(list_blamed_path(function, &explanation).join(" "), expected);
+        }
+    }
 
     #[test]
     fn a_row_has_the_cause_first_and_no_empty_columns() {

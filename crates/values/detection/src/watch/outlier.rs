@@ -22,6 +22,7 @@ use super::fleet::{
     ProcessUsageHistory, ProfileSelection, ReadCallTreeFn, ReadTableFn, ServiceUsageHistory, USAGE_HISTORY_STEP_MS,
     WARM_UP_MS, join_spans, name_of,
 };
+use crate::finding::list_blamed_path;
 use crate::peers::{find_odd_cost, find_usual_cost};
 
 /// An outlier must use at least this much more CPU than expected, in nanoseconds per second. That is 0.05 cores.
@@ -45,6 +46,8 @@ pub struct CpuOutlierProcess {
     pub process_labels: Vec<String>,
     /// The function in which the process spends more CPU time than its peers do.
     pub function: String,
+    /// A short call path through `function`. It can be empty.
+    pub path: Vec<String>,
     /// A few sentences with the measurements that show the process to be an outlier.
     pub basis: String,
     /// The span of the whole episode.
@@ -213,6 +216,7 @@ fn try_process(
         labels: process.labels.clone(),
         version: group.version_of(process).to_owned(),
         process_labels: labels,
+        path: list_blamed_path(&judged.function, &judged.explanation),
         function: judged.function,
         basis: judged.basis,
         span,

@@ -1,6 +1,8 @@
 //! Runs the search for regressions, and turns its results into findings.
 
-use flamelake_detection::finding::{Finding, FindingEvidence, FindingKind, SelectorWithTimeRange, keep_routing_labels};
+use flamelake_detection::finding::{
+    Finding, FindingEvidence, FindingKind, SelectorWithTimeRange, keep_routing_labels, list_blamed_path,
+};
 use flamelake_detection::watch::{
     MeasuredResource, NoVerdictReason, ProfileSelection, REGRESSION_LOOKBACK_MS, RateWithUnit, Regression,
     RegressionCause, RegressionImpact, RegressionSearch, RolloutOutcome,
@@ -150,6 +152,7 @@ impl Inspection<'_> {
             finding.change = change;
             finding.evidence.process_labels = fleet.distinguishing_label_names();
             finding.place.clone_from(&regression.onset.explanation.place);
+            finding.path = list_blamed_path(&finding.function, &regression.onset.explanation);
             finding.amount = amount;
             finding.unit = unit.to_owned();
             finding.cores = if *subject == MeasuredResource::Cpu { amount } else { 0.0 };
