@@ -6,9 +6,11 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::BuildHasher as _;
 
 use flamelake_call_tree::tree::Tree;
 use foldhash::HashSet;
+use foldhash::fast::FixedState;
 
 use super::names::{POSITION_MARK, has_position, stable_name};
 use super::numbered::NumberedName;
@@ -39,9 +41,11 @@ pub(crate) fn family_of(name: &str) -> Option<String> {
     split_position(name).map(|(family, _)| family)
 }
 
-/// The name of an anonymous function, with its parts. Such names sort by their family.
+/// The name of an anonymous function, with its parts. Sorting brings the names of a family together.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct AnonymousName {
+    /// Comes first to make sorting fast, because names share long prefixes.
+    family_hash: u64,
     family: String,
     text: String,
     position: Position,
@@ -53,7 +57,12 @@ impl AnonymousName {
     /// Returns `None` for any other function.
     pub(super) fn parse(name: &str) -> Option<Self> {
         let (family, position) = split_position(name)?;
-        Some(Self { family, text: name.to_owned(), position, is_numbered: !has_position(name) })
+        let family_hash = FixedState::default().hash_one(&family);
+        Some(Self { family_hash, family, text: name.to_owned(), position, is_numbered: !has_position(name) })
+    }
+
+    fn is_of_same_family(&self, other: &Self) -> bool {
+        self.family_hash == other.family_hash && self.family == other.family
     }
 
     /// Returns the memory of the texts in bytes.
@@ -173,7 +182,7 @@ impl AnonymousFunctions {
         is_in_build: impl Fn(Key, usize) -> bool,
     ) -> Self {
         let mut functions = Self::default();
-        for family in names.chunk_by(|(left, _), (right, _)| left.family == right.family) {
+        for family in names.chunk_by(|(left, _), (right, _)| left.is_of_same_family(right)) {
             let has_only_in =
                 |one, other| family.iter().any(|(_, key)| is_in_build(*key, one) && !is_in_build(*key, other));
             let may_have_moved = (1..build_count).any(|new| has_only_in(new - 1, new) && has_only_in(new, new - 1));
