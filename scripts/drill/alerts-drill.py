@@ -370,11 +370,19 @@ def gateway_finds_no_server(cluster: Cluster, _: drills.Users) -> Undo:
 
 
 @Cause({"FlamelakeBucketDown": "request_seconds_count", "FlamelakeBucketErrors": "retries_total", "FlamelakePushErrors": "5",
-        "FlamelakeQueryErrors": "unavailable|deadline", "FlamelakeFlushFailing": "flush_failures_total"},
-       where="ingester-0", may_fail=["FlamelakePushErrors", "FlamelakeQueryErrors", "FlamelakeFlushFailing"])
+        "FlamelakeFlushFailing": "flush_failures_total"},
+       where="ingester-0", may_fail=["FlamelakePushErrors", "FlamelakeFlushFailing"])
 def bucket_is_away(cluster: Cluster, _: drills.Users) -> Undo:
+    """The queries of the drill go on, because their data is in the caches."""
     cluster.stop("s3", signal.SIGKILL)
     return cluster.s3
+
+
+@Cause({"FlamelakeQueryErrors": "unavailable|deadline"}, may_fail=["FlamelakeQueryErrors"])
+def store_gateways_are_gone(cluster: Cluster, _: drills.Users) -> Undo:
+    for name in GATEWAYS:
+        cluster.stop(name, signal.SIGKILL)
+    return lambda: [(cluster.role(name), cluster.ready(name)) for name in GATEWAYS]
 
 
 @Cause({"FlamelakeMemberUnhealthy": r"ingester-2.*\bno\b"})
