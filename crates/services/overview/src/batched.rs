@@ -24,7 +24,7 @@ use self::split::{Part, find_service, join_queries, split_result, to_common_form
 /// At most this many detectors compute at once, and this many queries run. More would delay pushes and the tenant's own requests.
 const AT_ONCE: usize = 2;
 
-/// Runs the queries of one check of a tenant, or those of one request about a tenant's services.
+/// Runs the queries of a check or a request, for the services of a single tenant.
 #[derive(Debug)]
 pub(crate) struct BatchedQueries {
     api: QueryFrontend,
