@@ -26,6 +26,7 @@ use serde::{Deserialize, Serialize};
 pub use self::figures::{IncidentFigures, Restarts, Symptom};
 pub use self::harm::Harm;
 pub use self::life::{Dismissal, EndedPeriod, Ending, FindingEvent, FindingEventKind};
+pub(crate) use self::row::list_path_through;
 pub use self::row::{describe_period, list_blamed_path, write_path};
 pub use self::scope::CostScope;
 pub use self::text::format_utc_minute;

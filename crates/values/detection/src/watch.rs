@@ -15,6 +15,7 @@ mod requests;
 mod regression;
 mod search;
 mod uptime;
+mod leak_candidates;
 mod leak;
 mod outlier;
 
@@ -26,9 +27,10 @@ pub use self::fleet::{
     ServiceUsageHistory, USAGE_HISTORY_STEP_MS, environment_name_from_labels,
 };
 pub use self::leak::{
-    HeldAmountByInterval, InsufficientHistoryError, LEAK_WINDOW_MS, LeakCandidate, LeakCandidateSnapshots,
-    LeakDetectionSensitivity, LeakDetector, LeakVerdict, ResourceLeak, list_leak_candidates,
+    HeldAmountByInterval, InsufficientHistoryError, LEAK_WINDOW_MS, LeakDetectionSensitivity, LeakDetector,
+    LeakVerdict, ResourceLeak,
 };
+pub use self::leak_candidates::{LeakCandidate, LeakCandidateSnapshots, find_growing_path, list_leak_candidates};
 pub use self::outlier::{CpuOutlierProcess, find_cpu_outlier_processes};
 pub use self::regression::{Regression, RegressionCause, RegressionImpact, RegressionInEnvironment, RegressionOnset};
 pub use self::requests::RequestRateSeries;

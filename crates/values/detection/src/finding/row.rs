@@ -14,8 +14,12 @@ pub fn describe_period(since: &str, end: Option<&str>) -> String {
 /// is spent. The path is empty if the comparison names no other function.
 pub fn list_blamed_path(function: &str, explanation: &CostGrowthExplanation) -> Vec<String> {
     let CostGrowthExplanation { called_by, calls, spent_in, .. } = explanation;
-    let frames = [called_by.as_str(), function, calls, spent_in];
-    let mut path: Vec<_> = frames.into_iter().filter(|frame| !frame.is_empty()).map(str::to_owned).collect();
+    list_path_through(function, &[called_by.as_str(), function, calls.as_str(), spent_in.as_str()])
+}
+
+/// Lists `frames` without empty and repeated ones. The path is empty if it would say no more than `function` does.
+pub(crate) fn list_path_through(function: &str, frames: &[&str]) -> Vec<String> {
+    let mut path: Vec<_> = frames.iter().copied().filter(|frame| !frame.is_empty()).map(str::to_owned).collect();
     path.dedup();
     if function.is_empty() || path.len() == 1 { Vec::new() } else { path }
 }

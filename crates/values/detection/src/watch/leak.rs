@@ -7,14 +7,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use flamelake_call_tree::top_k::TrieSum;
-use flamelake_call_tree::tree::Tree;
 use flamelake_comparison::judge::growth::AverageProcessUsage;
 use flamelake_comparison::judge::noise::quantile;
 use flamelake_comparison::judge::subject::MeasuredResource;
-use flamelake_frame_kinds::frame_kind::FrameKind;
-use flamelake_frame_kinds::package::is_application_code;
-use flamelake_model::function_selector::FunctionSelector;
 use flamelake_model::{HOUR_MS, TimeRange};
 use flamelake_readings::amount::format_aggregated_value;
 use serde::{Deserialize, Serialize};
@@ -23,6 +18,7 @@ use super::fleet::{
     ProcessCostInInterval, ProcessUsageHistory, ProfileSelection, ServiceUsageHistory, USAGE_HISTORY_STEP_MS,
     count_covered_ms, name_of,
 };
+use super::leak_candidates::LeakCandidateSnapshots;
 use super::uptime::{UPTIME_MIN_MS, Uptime, cut_uptimes};
 use crate::climb::levels_off;
 use crate::finding::ProcessRestart;
@@ -57,75 +53,9 @@ const SUSPECTS_MAX: usize = 6;
 const SNAPSHOT_CELLS: usize = 2;
 const RESTARTS_MAX: usize = 64;
 
-/// A function that holds memory or goroutines.
-#[derive(Clone, Debug, PartialEq)]
-pub struct LeakCandidate {
-    /// The function to which the memory or goroutines are attributed. It is the innermost function in their stacks that is the service's
-    /// own code, as opposed to a library.
-    pub function: String,
-    /// The bytes or goroutines in the stacks that are attributed to `function`, averaged over the pushed profiles.
-    pub own: f64,
-    /// The bytes or goroutines in all stacks that contain `function`, averaged over the pushed profiles.
-    total: f64,
-}
-
-/// The functions that hold memory or goroutines at three times between two restarts of a process. Each list is a result of
-/// [`list_leak_candidates`].
-#[derive(Clone, Debug)]
-pub struct LeakCandidateSnapshots {
-    /// The functions near the start of the period.
-    pub start: Vec<LeakCandidate>,
-    /// The functions in the middle of the period.
-    pub middle: Vec<LeakCandidate>,
-    /// The functions near the end of the period.
-    pub end: Vec<LeakCandidate>,
-}
-
 /// The bytes or goroutines that one function holds in one process, added up over the pushes in each ten-minute interval. The key is
 /// the start of the interval in Unix milliseconds, divided by its length.
 pub type HeldAmountByInterval = BTreeMap<i64, f64>;
-
-/// Lists the functions that hold memory or goroutines, the largest first. Values are divided by `merged_profile_count`.
-///
-/// Each stack is attributed to its innermost function that is the service's own code, as opposed to a library. If it has none, its
-/// innermost function outside the runtime is used.
-pub fn list_leak_candidates(merged_profiles: &Tree, merged_profile_count: u64) -> Vec<LeakCandidate> {
-    let rank = |name: &str| 2 * u8::from(is_application_code(name)) + u8::from(!FrameKind::GoRuntime.includes(name));
-    let ranks: Vec<_> = merged_profiles.names().map(rank).collect();
-    // Walk the call tree, and record two things for each node. `calls` gets the node's parent and function name. `best` gets the function
-    // to which the node's value is attributed, and that function's rank. It is the highest-ranking function on the stack: application code
-    // ranks highest, and the runtime lowest.
-    let mut calls = vec![(0, 0)];
-    let mut best = vec![("", 0)];
-    let mut own = BTreeMap::<&str, f64>::new();
-    let mut values = Vec::new();
-    for (node, (parent, name, value)) in (1..).zip(merged_profiles.iter_with_name_ids()) {
-        let site = std::cmp::max_by_key(
-            best[parent as usize],
-            (merged_profiles.name_text(name), ranks[name as usize]),
-            |it| it.1,
-        );
-        calls.push((parent, name));
-        best.push(site);
-        if value > 0 {
-            *own.entry(site.0).or_default() += value as f64;
-            values.push((node, value));
-        }
-    }
-    let stacks = TrieSum::new(values, calls.len(), |node| calls[node as usize], |name| merged_profiles.name_text(name));
-    let sums = stacks.fold_rows(&FunctionSelector::All);
-    let merged_profile_count = merged_profile_count.max(1) as f64;
-    let site = |(name, [_, total]): (&str, [i64; 2])| {
-        Some(LeakCandidate {
-            own: own.get(name)? / merged_profile_count,
-            total: total as f64 / merged_profile_count,
-            function: name.to_owned(),
-        })
-    };
-    let mut sites: Vec<LeakCandidate> = sums.iter().filter_map(site).collect();
-    sites.sort_by(|left, right| right.own.total_cmp(&left.own));
-    sites
-}
 
 /// A confirmed leak.
 #[derive(Clone, Debug)]

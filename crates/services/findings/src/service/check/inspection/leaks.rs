@@ -3,7 +3,7 @@
 use flamelake_detection::finding::{Finding, FindingEvidence, FindingKind, TroubleKind};
 use flamelake_detection::watch::{
     LEAK_WINDOW_MS, LeakCandidate, LeakCandidateSnapshots, LeakDetectionSensitivity, LeakDetector, LeakVerdict,
-    MeasuredResource, ProfileSelection, ResourceLeak, list_leak_candidates,
+    MeasuredResource, ProfileSelection, ResourceLeak, find_growing_path, list_leak_candidates,
 };
 use flamelake_model::{HOUR_MS, StatusError};
 use flamelake_readings::amount::format_count_with_noun;
@@ -108,7 +108,9 @@ impl Inspection<'_> {
             match (plan.check_function_for_leak(&own), known.iter().find(|old| old.function == *function)) {
                 (LeakVerdict::Leaks(leak), old) if old.is_some() || new < LEAKS_MAX => {
                     new += usize::from(old.is_none());
-                    verdicts.push(Verdict::fault(self.describe_leak(profiled, &plan, function, *leak)));
+                    let mut finding = self.describe_leak(profiled, &plan, function, *leak);
+                    finding.path = find_growing_path(function, &probes);
+                    verdicts.push(Verdict::fault(finding));
                 }
                 (LeakVerdict::Unclear, Some(old)) => {
                     verdicts.push(Verdict::Lasts { id: old.id.clone(), at_ms: plan.window.until_ms })
@@ -181,6 +183,7 @@ impl Inspection<'_> {
                 summary: format!("has {blocked} blocked for ever in {}", site.function),
                 change: format!("{} blocked for ever", format_count_with_noun(count, "goroutine")),
                 version: versions.last().map(|version| version.name.clone()).unwrap_or_default(),
+                path: site.find_largest_path(),
                 amount: count,
                 unit: "goroutines".to_owned(),
                 since_ms: hour.span.from_ms,
