@@ -279,6 +279,11 @@ impl Cluster {
         self.servers[name].client()
     }
 
+    /// The last lines of the named process's log, for the message of a failure.
+    pub fn log_tail(&self, name: &str) -> String {
+        self.servers[name].log_tail()
+    }
+
     /// Hands a running process over to the caller, who is then responsible for stopping it.
     pub fn take(&mut self, name: &str) -> Option<Server> {
         self.servers.remove(name)

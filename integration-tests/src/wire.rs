@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use anyhow::Context as _;
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -32,12 +33,13 @@ struct Links {
 }
 
 impl Links {
-    fn for_client(&self, client: &Client) -> LinkState {
-        // Identifying the client requires a scan of all processes, so avoid it unless there are overrides.
-        if self.by_pid.is_empty() {
-            return self.all;
+    async fn for_client(&self, client: &Client) -> LinkState {
+        for (pid, link) in &self.by_pid {
+            if client.is_process(*pid).await {
+                return *link;
+            }
         }
-        client.pid().and_then(|pid| self.by_pid.get(&pid)).copied().unwrap_or(self.all)
+        self.all
     }
 }
 
@@ -55,13 +57,32 @@ struct Client {
     address: SocketAddr,
     /// The proxy's end of the connection.
     wire: SocketAddr,
-    pid: OnceLock<Option<u32>>,
+    /// Whether each process that a test has named is this client.
+    is_by_pid: Mutex<BTreeMap<u32, bool>>,
 }
 
 impl Client {
-    fn pid(&self) -> Option<u32> {
+    /// All proxies of a test share one thread, so a long search here would stall the cluster's etcd and bucket. Therefore it reads the
+    /// table of sockets on another thread, and the open files of only one process.
+    async fn is_process(&self, pid: u32) -> bool {
+        let known = self.is_by_pid.lock().get(&pid).copied();
+        if let Some(is_process) = known {
+            return is_process;
+        }
+        let is_process = self.find_socket().await.is_some_and(|socket| has_open_file(pid, &socket));
+        self.is_by_pid.lock().insert(pid, is_process);
+        is_process
+    }
+
+    async fn find_socket(&self) -> Option<String> {
         // `/proc/net/tcp` can omit a row while connections are opened and closed, so retry.
-        *self.pid.get_or_init(|| (0..TRIES).find_map(|_| process_of(self.address, self.wire)))
+        for _ in 0..TRIES {
+            let table = tokio::fs::read_to_string("/proc/net/tcp").await.ok()?;
+            if let Some(socket) = find_socket_in(&table, self.address, self.wire) {
+                return Some(socket);
+            }
+        }
+        None
     }
 }
 
@@ -78,8 +99,14 @@ struct LinkWatcher {
 impl LinkWatcher {
     /// Waits until the link state satisfies `holds`, and returns it. Returns `None` if the proxy was dropped.
     async fn wait_for(&mut self, holds: impl Fn(LinkState) -> bool) -> Option<LinkState> {
-        let client = &self.client;
-        self.links.wait_for(|links| holds(links.for_client(client))).await.map(|links| links.for_client(client)).ok()
+        loop {
+            let links = self.links.borrow_and_update().clone();
+            let link = links.for_client(&self.client).await;
+            if holds(link) {
+                return Some(link);
+            }
+            self.links.changed().await.ok()?;
+        }
     }
 }
 
@@ -99,7 +126,7 @@ impl TcpProxy {
         let task_links = links.clone();
         let task = tokio::spawn(async move {
             while let Ok((stream, from)) = listener.accept().await {
-                let client = Arc::new(Client { address: from, wire: address, pid: OnceLock::new() });
+                let client = Arc::new(Client { address: from, wire: address, is_by_pid: Mutex::default() });
                 let watcher = LinkWatcher { links: task_links.subscribe(), client };
                 tokio::spawn(connect(stream, upstream.clone(), watcher));
             }
@@ -170,21 +197,19 @@ async fn copy(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut watcher: Link
     }
 }
 
-/// Finds the process that owns the client end of a connection. `/proc/net/tcp` gives the socket's inode, and `/proc/<pid>/fd` its owner.
+/// Returns the name by which `/proc/<pid>/fd` links to the client end of a connection.
 /// Both ports must match, because connections to other servers can use the same local port.
-fn process_of(near: SocketAddr, far: SocketAddr) -> Option<u32> {
-    let table = fs::read_to_string("/proc/net/tcp").ok()?;
+fn find_socket_in(table: &str, near: SocketAddr, far: SocketAddr) -> Option<String> {
     let ends = [near, far].map(|address| format!(":{:04X}", address.port()));
     let mut rows = table.lines().skip(1).map(|line| line.split_whitespace().collect::<Vec<_>>());
     let has_ends = |row: &Vec<&str>| row.iter().skip(1).zip(&ends).all(|(address, end)| address.ends_with(end));
     let row = rows.find(has_ends)?;
-    let socket = format!("socket:[{}]", row.get(9)?);
-    let owns_socket = |pid: &u32| {
-        let files = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-        files.filter_map(|file| fs::read_link(file.path()).ok()).any(|target| target.as_os_str() == socket.as_str())
-    };
-    let processes = fs::read_dir("/proc").ok()?.flatten();
-    processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).find(owns_socket)
+    Some(format!("socket:[{}]", row.get(9)?))
+}
+
+fn has_open_file(pid: u32, name: &str) -> bool {
+    let files = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    files.filter_map(|file| fs::read_link(file.path()).ok()).any(|target| target.as_os_str() == name)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::cluster::Cluster;
 use flamelake_integration_tests::faults::random_duration_around;
 use flamelake_integration_tests::ledger::BackgroundPushers;
@@ -87,7 +87,8 @@ impl ClusterUnderLoad {
         let begun = Instant::now();
         let before = self.pushers.ledger().acknowledged_count();
         wait_until("a first push", async || Ok(self.pushers.ledger().acknowledged_count() > 0)).await?;
-        self.pushers.ledger().verify(&self.cluster.client(front)).await?;
+        let verified = self.pushers.ledger().verify(&self.cluster.client(front)).await;
+        verified.with_context(|| format!("{what}. The log of {front} ends with:\n{}", self.cluster.log_tail(front)))?;
         let query_time = begun.elapsed();
         while self.pushers.ledger().acknowledged_count() == before {
             ensure!(begun.elapsed() < Duration::from_secs(60), "{what}: pushes are refused for a minute");
