@@ -13,7 +13,8 @@ use std::sync::Arc;
 
 use flamelake_model::{ErrorCode, StatusError};
 use flamelake_query_frontend::QueryFrontend;
-use flamelake_query_frontend::batcher::{BatchOwner, BatcherHandle, PendingQuery, QueryBatcher};
+use flamelake_query_frontend::batcher::{BatcherHandle, PendingQuery, QueryBatcher};
+use flamelake_query_frontend::request::BatchOwner;
 use flamelake_query_model::query::{PartialResult, Query};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 use futures::{StreamExt as _, stream};
@@ -28,7 +29,7 @@ const AT_ONCE: usize = 2;
 #[derive(Debug)]
 pub(crate) struct BatchedQueries {
     api: QueryFrontend,
-    batcher: Arc<QueryBatcher>,
+    batcher: Arc<QueryBatcher<BatchOwner>>,
     /// The answers that concern no single service, by the keys of their queries.
     of_tenant: Mutex<HashMap<u64, PartialResult>>,
     hasher: RandomState,
@@ -44,7 +45,7 @@ impl BatchedQueries {
         }
     }
 
-    pub(crate) fn add_handle(&self) -> Arc<BatcherHandle> {
+    pub(crate) fn add_handle(&self) -> Arc<BatcherHandle<BatchOwner>> {
         self.batcher.add_handle()
     }
 

@@ -3,26 +3,15 @@
 
 use std::sync::Arc;
 
-use flamelake_model::{StatusError, TenantId};
+use flamelake_model::StatusError;
 use flamelake_query_model::query::{Kind, PartialResult, Query};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 
-use crate::request::Request;
-
-/// On whose behalf the queries of a batch run.
+/// Collects the queries of the detectors of one batch, which run on behalf of an `Owner`.
 #[derive(Debug)]
-pub enum BatchOwner {
-    /// The background check of this tenant.
-    Check(TenantId),
-    /// A request that has left the queue. It has no batcher itself.
-    Request(Box<Request>),
-}
-
-/// Collects the queries of the detectors of one batch.
-#[derive(Debug)]
-pub struct QueryBatcher {
-    owner: BatchOwner,
+pub struct QueryBatcher<Owner> {
+    owner: Owner,
     state: Mutex<BatcherState>,
     /// Signals that a detector has begun to wait, or has ended.
     has_changed: Notify,
@@ -48,25 +37,25 @@ pub struct PendingQuery {
 
 /// One detector's handle to the batcher. The others wait for its next query until it is dropped.
 #[derive(Debug)]
-pub struct BatcherHandle {
-    batcher: Arc<QueryBatcher>,
+pub struct BatcherHandle<Owner> {
+    batcher: Arc<QueryBatcher<Owner>>,
     permit: Mutex<Option<OwnedSemaphorePermit>>,
 }
 
-impl QueryBatcher {
+impl<Owner> QueryBatcher<Owner> {
     /// Creates a room in which at most `permits` detectors compute at once.
-    pub fn new(owner: BatchOwner, permits: usize) -> Arc<Self> {
+    pub fn new(owner: Owner, permits: usize) -> Arc<Self> {
         let permits = Arc::new(Semaphore::new(permits));
         Arc::new(Self { owner, state: Mutex::default(), has_changed: Notify::new(), permits })
     }
 
     /// Returns on whose behalf the queries run.
-    pub fn owner(&self) -> &BatchOwner {
+    pub fn owner(&self) -> &Owner {
         &self.owner
     }
 
     /// Adds a detector.
-    pub fn add_handle(self: &Arc<Self>) -> Arc<BatcherHandle> {
+    pub fn add_handle(self: &Arc<Self>) -> Arc<BatcherHandle<Owner>> {
         self.state.lock().handles += 1;
         Arc::new(BatcherHandle { batcher: Arc::clone(self), permit: Mutex::default() })
     }
@@ -102,8 +91,8 @@ impl BatcherState {
     }
 }
 
-impl BatcherHandle {
-    pub(crate) fn owner(&self) -> &BatchOwner {
+impl<Owner> BatcherHandle<Owner> {
+    pub(crate) fn owner(&self) -> &Owner {
         self.batcher.owner()
     }
 
@@ -122,7 +111,7 @@ impl BatcherHandle {
     }
 }
 
-impl Drop for BatcherHandle {
+impl<Owner> Drop for BatcherHandle<Owner> {
     fn drop(&mut self) {
         self.batcher.state.lock().handles -= 1;
         self.batcher.has_changed.notify_one();

@@ -13,9 +13,9 @@ use flamelake_runtime::query_memory::QueryMemoryAccount;
 use futures::future::BoxFuture;
 
 use crate::QueryFrontend;
-use crate::batcher::{BatchOwner, BatcherHandle};
+use crate::batcher::BatcherHandle;
 use crate::coverage::CoverageInput;
-use crate::request::Request;
+use crate::request::{BatchOwner, Request};
 
 /// The interval at which a waiting background query checks whether the querier is idle.
 const YIELD_PAUSE: Duration = Duration::from_millis(50);
@@ -92,7 +92,7 @@ impl QueryFrontend {
     /// Runs a query of the detector that has the `batcher`.
     pub(crate) async fn execute_in_batch(
         &self,
-        batcher: &BatcherHandle,
+        batcher: &BatcherHandle<BatchOwner>,
         request: &Request,
         query: Query,
     ) -> Result<PartialResult, StatusError> {

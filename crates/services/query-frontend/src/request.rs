@@ -34,9 +34,18 @@ pub struct Request {
     /// The account of the attempt that [`QueryFrontend::in_budget`](crate::QueryFrontend::in_budget) has started.
     pub memory: QueryMemoryAccount,
     /// If set, the queries run jointly with those of other services.
-    pub batcher: Option<Arc<BatcherHandle>>,
+    pub batcher: Option<Arc<BatcherHandle<BatchOwner>>>,
     /// What an earlier request has learnt about the senders of the same profiles.
     pub senders: Option<Arc<KnownSenders>>,
+}
+
+/// On whose behalf the queries of a batch run.
+#[derive(Debug)]
+pub enum BatchOwner {
+    /// The background check of this tenant.
+    Check(TenantId),
+    /// A request that has left the queue. It has no batcher itself.
+    Request(Box<Request>),
 }
 
 /// What a coverage has shown about the senders of some profiles. It saves queries when their next minutes are read.

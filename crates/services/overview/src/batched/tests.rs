@@ -92,7 +92,7 @@ async fn count_queries(services: &[&str], list_queries: impl Fn(&str) -> Vec<Que
         answer_from_model(query)
     });
     let batched = BatchedQueries::new(&api, BatchOwner::Check(TenantId::anonymous()));
-    let ask = async |handle: Arc<BatcherHandle>, queries: Vec<Query>| {
+    let ask = async |handle: Arc<BatcherHandle<BatchOwner>>, queries: Vec<Query>| {
         for query in queries {
             let alone = answer_from_model(&query);
             let expected = if alone.stats.excluded.is_empty() { Ok(alone.result) } else { Err(ErrorCode::DataLoss) };
@@ -151,7 +151,7 @@ async fn a_request_goes_on_without_damaged_data_and_reports_it() {
     let api = api_with_answers(Limits::default(), answer_from_model);
     let request = api.begin_own_request(&TenantId::anonymous());
     let batched = BatchedQueries::new(&api, BatchOwner::Request(Box::new(request.clone())));
-    let ask = async |handle: Arc<BatcherHandle>, service: &str| {
+    let ask = async |handle: Arc<BatcherHandle<BatchOwner>>, service: &str| {
         let query = ask_for_series(service, "main");
         let expected = answer_from_model(&query).result;
         let answer = handle.ask(query).await.unwrap();

@@ -13,8 +13,8 @@ use flamelake_detection::incident::recovery::{RECOVERY_WINDOW_MS, RecoveryTest};
 use flamelake_detection::overview::Badge;
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, StatusError, TenantId, TimeRange, TimestampMs, label_name};
-use flamelake_query_frontend::batcher::{BatchOwner, BatcherHandle};
-use flamelake_query_frontend::request::Request;
+use flamelake_query_frontend::batcher::BatcherHandle;
+use flamelake_query_frontend::request::{BatchOwner, Request};
 use flamelake_query_model::query::{Query, Selection, kind};
 use flamelake_runtime::boxed;
 
@@ -41,7 +41,7 @@ pub struct TenantMinute<'a> {
 #[derive(Debug)]
 pub struct ServiceMinute<'a> {
     minute: &'a TenantMinute<'a>,
-    batcher: Arc<BatcherHandle>,
+    batcher: Arc<BatcherHandle<BatchOwner>>,
 }
 
 /// Judges one service minute by minute, and keeps what it has read.
