@@ -290,7 +290,10 @@ async fn execute_block(
 ) -> Result<(PartialAnswers, Option<usize>), ProfileSourceError> {
     let BlockRead { shared, tenant, query, sum, .. } = read;
     let reader = shared.cache.get(read.tier, tenant, block).await.map_err(|error| ProfileSourceError::from(&*error))?;
-    cache_block_outline(&read.context.cache, reader.meta());
+    // A background query caches no results, so each one would build this outline of all services in vain.
+    if read.tier == CacheTier::Main {
+        cache_block_outline(&read.context.cache, reader.meta());
+    }
     let before = reader.memory_bytes();
     let selected = select(reader.meta());
     let query = widen_to_whole_days(reader.meta(), sum.as_ref().map_or(query, |sum| sum.sample_selection_query()));
