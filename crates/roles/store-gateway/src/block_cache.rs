@@ -46,6 +46,7 @@ struct OpenBlocks {
     /// Maximum memory for the cached, decoded samples of one block.
     samples_bytes_max: usize,
     block_bytes_max: usize,
+    bytes_max: u64,
 }
 
 impl std::fmt::Debug for BlockCache {
@@ -68,7 +69,12 @@ impl OpenBlocks {
             // Limit the cached symbols of one block to 3/4 of the cache. A block that grew larger than the whole cache would be evicted
             // entirely.
             block_bytes_max: usize::try_from(bytes_max / 4 * 3).unwrap_or(usize::MAX),
+            bytes_max,
         }
+    }
+
+    fn limit_caches(&self, reader: BlockReader) -> Arc<BlockReader> {
+        Arc::new(reader.with_sample_cache(self.samples_bytes_max).with_symbol_cache_limit(self.block_bytes_max))
     }
 }
 
@@ -86,13 +92,34 @@ impl BlockCache {
         tenant: &TenantId,
         ulid: Ulid,
     ) -> Result<Arc<BlockReader>, Arc<ReadError>> {
-        let OpenBlocks { readers, samples_bytes_max, block_bytes_max } = &self.tiers[tier as usize];
+        let blocks = &self.tiers[tier as usize];
         let open = async {
             self.metrics.blocks_opened.inc();
-            let reader = BlockReader::open(self.bucket.clone(), tenant, ulid).await?;
-            Ok(Arc::new(reader.with_sample_cache(*samples_bytes_max).with_symbol_cache_limit(*block_bytes_max)))
+            Ok(blocks.limit_caches(BlockReader::open(self.bucket.clone(), tenant, ulid).await?))
         };
-        readers.try_get_with((tenant.clone(), ulid), open).await
+        blocks.readers.try_get_with((tenant.clone(), ulid), open).await
+    }
+
+    /// Drops what a tenant's background queries have decoded, before it pushes the tenant's own blocks out of the cache. The blocks stay
+    /// open.
+    ///
+    /// A round of findings reads the same blocks for one service after the other. It never returns to a service, but opening a block of
+    /// thousands of services takes far longer than reading one of them.
+    pub(crate) async fn make_room_in_background(&self, tenant: &TenantId) {
+        let blocks = &self.tiers[CacheTier::Background as usize];
+        if blocks.readers.weighted_size() * WEIGHT_BYTES <= blocks.bytes_max / 2 {
+            return;
+        }
+        let own: Vec<_> = blocks.readers.iter().filter(|(key, _)| key.0 == *tenant).collect();
+        // The next query may decode as much again.
+        let needed_bytes: usize = own.iter().map(|(_, reader)| reader.memory_bytes() + reader.cached_bytes()).sum();
+        if needed_bytes as u64 <= blocks.bytes_max {
+            return;
+        }
+        for (key, reader) in own.into_iter().filter(|(_, reader)| reader.cached_bytes() > 0) {
+            blocks.readers.insert(Key::clone(&key), blocks.limit_caches(reader.reopen())).await;
+        }
+        self.settle().await;
     }
 
     /// Updates the size that the cache has recorded for a block, after a read has loaded more of the block into memory.

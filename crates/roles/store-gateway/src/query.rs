@@ -46,6 +46,9 @@ pub(crate) async fn query(
 ) -> Result<PartialAnswer, StatusError> {
     let blocks = parse(shared, &request).map_err(|error| StatusError::from_error_with_code(&error))?;
     let StoreGatewayQuery { tenant, query, exclude_missing, is_background, memory, .. } = request;
+    if is_background {
+        shared.cache.make_room_in_background(&tenant).await;
+    }
     let cache = shared.results.begin_query(&tenant, shared.clock.monotonic()).in_background(is_background);
     let names = PerQuerySymbolTableLookup::new(&tenant, shared.symboliser.as_ref()).in_background(is_background);
     let read = BlockRead {

@@ -321,7 +321,7 @@ impl BlockMeta {
 
     /// Parses `block.json` and checks its checksum and version.
     pub fn from_json(bytes: &[u8]) -> Result<Self, MetaError> {
-        /// Only the version is parsed first, because other versions of the format may have different fields.
+        /// Other versions of the format may have different fields.
         #[derive(Deserialize)]
         struct Version {
             version: u32,
@@ -329,11 +329,15 @@ impl BlockMeta {
         if !has_valid_json_checksum(bytes) {
             return Err(MetaError::Checksum);
         }
-        let Version { version } = serde_json::from_slice(bytes)?;
+        let parsed = serde_json::from_slice::<Self>(bytes);
+        let version = match &parsed {
+            Ok(meta) => meta.version,
+            Err(_) => serde_json::from_slice::<Version>(bytes)?.version,
+        };
         if !(FIRST_BLOCK_VERSION..=BLOCK_VERSION_MAX).contains(&version) {
             return Err(MetaError::Version(version));
         }
-        Ok(Self { summary: None, ..serde_json::from_slice(bytes)? })
+        Ok(Self { summary: None, ..parsed? })
     }
 
     /// Whether the block stores the size in which each profile was pushed.

@@ -117,12 +117,15 @@ impl HasErrorCode for ReadError {
 /// An open block, with its metadata and a cache of decoded data. Queries share one reader.
 #[derive(Debug)]
 pub struct BlockReader {
-    meta: BlockMeta,
+    meta: Arc<BlockMeta>,
+    /// The memory of `meta`, in bytes.
+    meta_bytes: usize,
     /// The file and the lazily opened reader of each table: all of [`TABLES`], and those of [`OPTIONAL_TABLES`] that
     /// the block has.
     tables: Vec<(Table, Arc<BlockFile>, OnceCell<TableReader>)>,
-    /// The cached data of each partition, indexed by the partition's number.
-    partitions: Vec<PartitionCache>,
+    /// The cached data of each partition, indexed by the partition's number. It is allocated on first use, because most queries read few
+    /// of a large block's partitions.
+    partitions: Vec<OnceLock<Box<PartitionCache>>>,
     /// The size in bytes of the data that this reader has cached, except for `pieces` and `filters`.
     kept_bytes: AtomicUsize,
     /// While the reader uses more memory than this limit, symbols are decoded for each use instead of being cached.
@@ -179,7 +182,7 @@ impl BlockReader {
         let mut open = |table: Table, meta: &FileMeta| {
             let footer = footers.remove(&meta.name);
             let file = BlockFile::new(bucket.clone(), ulid, folder.clone(), meta.clone(), footer);
-            (table, Arc::new(file), OnceCell::new())
+            (table, Arc::new(file))
         };
         let mut tables = Vec::new();
         for table in TABLES {
@@ -191,18 +194,30 @@ impl BlockReader {
         }
         let optional = OPTIONAL_TABLES.into_iter().filter_map(|table| Some((table, meta.file(&table.file_name())?)));
         tables.extend(optional.map(|(table, meta)| open(table, meta)));
-        let partitions = meta.partitions.iter().map(|_| PartitionCache::default()).collect();
-        let kept_bytes = AtomicUsize::new(bytes.len() * 2);
-        Ok(Self {
+        // Parsed metadata takes about a quarter more memory than its JSON.
+        Ok(Self::new(Arc::new(meta), bytes.len() / 4 * 5, tables))
+    }
+
+    /// Returns a reader of the same block that has cached nothing, and has no cache of samples. Unlike [`open`](Self::open), this reads
+    /// and parses nothing.
+    #[must_use]
+    pub fn reopen(&self) -> Self {
+        let tables = self.tables.iter().map(|(table, file, _)| (*table, Arc::clone(file))).collect();
+        Self::new(Arc::clone(&self.meta), self.meta_bytes, tables)
+    }
+
+    fn new(meta: Arc<BlockMeta>, meta_bytes: usize, tables: Vec<(Table, Arc<BlockFile>)>) -> Self {
+        Self {
+            partitions: meta.partitions.iter().map(|_| OnceLock::new()).collect(),
             meta,
-            tables,
-            partitions,
-            kept_bytes,
+            meta_bytes,
+            tables: tables.into_iter().map(|(table, file)| (table, file, OnceCell::new())).collect(),
+            kept_bytes: AtomicUsize::new(0),
             kept_bytes_max: usize::MAX,
             pieces: PieceCache::new(0),
             filters: FilterCache::new(0),
             salvage: None,
-        })
+        }
     }
 
     /// Gives the reader a cache of `bytes_max` bytes for the samples and the Bloom filters that it has read last. That helps a reader that
@@ -331,15 +346,20 @@ impl BlockReader {
         symbols::each_function(&columns, sink)
     }
 
-    /// Returns the memory of the cached data in bytes, which changes as the reader is used. A cache of readers uses it as the size of this
-    /// entry.
+    /// Returns the memory of the metadata and the cached data in bytes, which changes as the reader is used. A cache of readers uses it as
+    /// the size of this entry.
     pub fn memory_bytes(&self) -> usize {
+        self.meta_bytes + self.cached_bytes()
+    }
+
+    /// Returns the part of [`memory_bytes`](Self::memory_bytes) that a [reopened](Self::reopen) reader does not have.
+    pub fn cached_bytes(&self) -> usize {
         self.kept_bytes.load(Ordering::Relaxed) + self.pieces.memory_bytes() + self.filters.memory_bytes()
     }
 
     /// Drops the cached data of one partition. Meant for callers that scan a block once.
     pub fn evict_partition(&mut self, partition_number: u16) {
-        let Some(kept) = self.partitions.get_mut(partition_number as usize).map(std::mem::take) else { return };
+        let Some(kept) = self.partitions.get_mut(partition_number as usize).and_then(OnceLock::take) else { return };
         let location_tables =
             [&kept.frames, &kept.locations].into_iter().filter_map(|symbols| symbols.get()?.location_table.as_ref());
         let location_table: usize = location_tables.map(LocationTable::memory_bytes).sum();
@@ -352,7 +372,7 @@ impl BlockReader {
                 .get()
                 .map_or(0, |all| all.iter().filter_map(OnceCell::get).map(|rows| size_of_val(&**rows)).sum())
             + kept.rollups.get().map_or(0, Rollups::memory_bytes);
-        *self.kept_bytes.get_mut() -= location_table + trees + index;
+        *self.kept_bytes.get_mut() -= size_of::<PartitionCache>() + location_table + trees + index;
     }
 
     fn count_cached(&self, bytes: usize) {
@@ -365,9 +385,11 @@ impl BlockReader {
 
     /// Returns the cached data of a partition.
     fn kept(&self, part: u16) -> Result<&PartitionCache, ReadError> {
-        self.partitions
-            .get(part as usize)
-            .ok_or_else(|| self.damaged_meta(format!("the block has no partition {part}")))
+        self.partition(part)?;
+        Ok(self.partitions[usize::from(part)].get_or_init(|| {
+            self.count_cached(size_of::<PartitionCache>());
+            Box::default()
+        }))
     }
 
     fn partition(&self, part: u16) -> Result<&PartitionMeta, ReadError> {

@@ -3,6 +3,7 @@
 //! Every request has the same latency, and the paused clock advances only when all tasks are waiting. The elapsed time divided by the
 //! latency is therefore the number of rounds, on any machine.
 
+mod background;
 mod selected_bytes;
 
 use std::sync::Arc;
@@ -147,30 +148,36 @@ impl World {
     }
 
     fn gateway_with(&self, config: StoreGatewayConfig, memory: MemoryPressure) -> StoreGateway {
-        let deps = StoreGatewayDeps {
+        StoreGateway::new(config, StoreGatewayDeps { memory, ..self.deps() })
+    }
+
+    fn deps(&self) -> StoreGatewayDeps {
+        StoreGatewayDeps {
             bucket: self.bucket.clone(),
             symboliser: None,
-            memory,
+            memory: MemoryPressure::disabled(),
             clock: SystemClock::shared(),
             registry: Registry::new(),
             budget: Budget::without_memory_limit(),
-        };
-        StoreGateway::new(config, deps)
+        }
     }
 
-    #[expect(clippy::disallowed_methods, reason = "tokio's clock is paused and moves by itself")]
-    async fn run_query(&self, gateway: &StoreGateway, query: &Query) -> (PartialAnswer, Cost) {
-        let before = self.gets();
-        let started = tokio::time::Instant::now();
-        let request = StoreGatewayQuery {
+    fn request(&self, query: &Query) -> StoreGatewayQuery {
+        StoreGatewayQuery {
             tenant: TenantId::anonymous(),
             blocks: self.blocks.clone(),
             query: query.clone(),
             exclude_missing: false,
             is_background: false,
             memory: QueryMemoryAccount::default(),
-        };
-        let answer = gateway.query(request).await.unwrap();
+        }
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "tokio's clock is paused and moves by itself")]
+    async fn run_query(&self, gateway: &StoreGateway, query: &Query) -> (PartialAnswer, Cost) {
+        let before = self.gets();
+        let started = tokio::time::Instant::now();
+        let answer = gateway.query(self.request(query)).await.unwrap();
         assert!(answer.stats.excluded.is_empty(), "{:?}", answer.stats);
         let rounds = started.elapsed().as_millis() / LATENCY.as_millis();
         (answer, Cost { gets: self.gets() - before, rounds: rounds as u32 })
