@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail, ensure};
@@ -125,6 +126,7 @@ pub struct Server {
     starts: u32,
     /// Whether a file system is mounted on the data folder, and must be unmounted on drop.
     is_mounted: bool,
+    metrics_client: OnceLock<Client>,
 }
 
 impl Server {
@@ -184,7 +186,8 @@ impl Server {
         let child = None;
         let starts = 0;
         let is_mounted = false;
-        Ok(Self { options, more_flags, folder, port, internal_port, child, starts, is_mounted })
+        let metrics_client = OnceLock::new();
+        Ok(Self { options, more_flags, folder, port, internal_port, child, starts, is_mounted, metrics_client })
     }
 
     /// Starts the process and returns how long it took to become ready. After [`kill`](Self::kill) or [`stop`](Self::stop), it gets the
@@ -352,9 +355,19 @@ impl Server {
         Ok(())
     }
 
+    /// The text of `/metrics`. Tests poll it, and the server searches all sockets of the machine for the user of each new connection. So
+    /// this keeps its connection.
+    pub async fn metrics(&self) -> anyhow::Result<String> {
+        match self.metrics_client.get_or_init(|| self.client()).get_text("/metrics").await {
+            Ok(text) => Ok(text),
+            // The server may have just closed the connection.
+            Err(_) => self.client().get_text("/metrics").await,
+        }
+    }
+
     /// The sum of a metric over all its label sets, or 0 if the server does not export it yet.
     pub async fn metric(&self, name: &str) -> anyhow::Result<f64> {
-        let text = self.client().get_text("/metrics").await?;
+        let text = self.metrics().await?;
         let value = |line: &str| {
             let rest = line.strip_prefix(name)?;
             let rest = if rest.starts_with('{') { rest.split_once('}')?.1 } else { rest };

@@ -94,7 +94,7 @@ class Fleet:
 
 
 def read_metrics(url: str, *series: Series) -> list[float]:
-    lines = exercised.ask(url + "/metrics")[1].splitlines()
+    lines = exercised.poll_metrics(url).splitlines()
     return [sum(float(line.split()[-1]) for line in lines if line.startswith(start)) for start in series]
 
 

@@ -2,6 +2,8 @@
 """Starts a server, makes it do a little of everything, and prints what /metrics says then: the names that really exist.
 Used by metrics-page.py, alerts-check.py and dashboards-check.py. FLAMELAKE_BIN names the server."""
 import contextlib
+import functools
+import http.client
 import json
 import os
 import pathlib
@@ -41,6 +43,23 @@ def ask(url: str, method: str = "GET", body: bytes | None = None, headers: dict[
             return response.status, response.read().decode(errors="replace")
     except urllib.error.HTTPError as error:
         return error.code, error.read().decode(errors="replace")
+
+
+@functools.cache
+def _connect_for_metrics(url: str) -> http.client.HTTPConnection:
+    return http.client.HTTPConnection(urllib.parse.urlsplit(url).netloc, timeout=PATIENCE_SECONDS)
+
+
+def poll_metrics(url: str) -> str:
+    """Keeps its connection, because the server searches all sockets of the machine for the user of each new one."""
+    connection = _connect_for_metrics(url)
+    try:
+        connection.request("GET", "/metrics")
+        return connection.getresponse().read().decode()
+    except (OSError, http.client.HTTPException):
+        # The server has restarted, or closed an old connection.
+        connection.close()
+        return ask(url + "/metrics")[1]
 
 
 def certificate(folder: str | pathlib.Path, name: str = "own", days: int = 2) -> tuple[pathlib.Path, pathlib.Path]:

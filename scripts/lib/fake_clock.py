@@ -43,5 +43,5 @@ class FakeClock:
 
 
 def read_judged_second(url: str) -> int:
-    found = re.search(r"^flamelake_findings_incidents_checked_timestamp_seconds (\S+)", exercised.ask(url + "/metrics")[1], re.MULTILINE)
+    found = re.search(r"^flamelake_findings_incidents_checked_timestamp_seconds (\S+)", exercised.poll_metrics(url), re.MULTILINE)
     return int(float(found[1])) if found else 0

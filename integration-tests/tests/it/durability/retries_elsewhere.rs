@@ -75,7 +75,7 @@ async fn copies_meet_although_one_is_in_a_small_head_that_ends_on_another_day() 
     push_cpu(&front, "shop", "main;work 10", now_ns()).await?;
     ensure!(total(&front).await? == 11);
     wait_until("a merge has dropped a copy", async || {
-        let merged = cluster.server("front").client().get_text("/metrics").await?;
+        let merged = cluster.server("front").metrics().await?;
         Ok(merged.contains(r#"flamelake_compactor_merged_rows_total{kind="duplicate"} 1"#))
     })
     .await?;

@@ -46,7 +46,7 @@ async fn bad_profiles_are_the_callers_fault() -> anyhow::Result<()> {
         let error = refused(&server, &labels, pprof).await.with_context(|| what.to_owned())?;
         ensure!(error.code == "invalid_argument", "{what}: {error}");
         ensure!(!error.message.contains("the-id"), "{what}: {error}");
-        let metrics = server.client().get_text("/metrics").await?;
+        let metrics = server.metrics().await?;
         let counted = metrics.lines().any(|line| {
             line.starts_with("flamelake_discarded_profiles_total{") && line.contains(&format!("reason=\"{reason}\""))
         });

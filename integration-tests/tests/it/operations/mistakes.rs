@@ -200,7 +200,7 @@ async fn an_empty_file_of_limits_keeps_the_last_good_one() -> anyhow::Result<()>
     let server = Server::start(options().flags(flags)).await?;
     fill(&server, [5, 100, 300]).await?;
     fs::write(&file, "")?;
-    let is_broken = async || Ok(server.client().get_text("/metrics").await?.contains(r#"file_good{file="limits"} 0"#));
+    let is_broken = async || Ok(server.metrics().await?.contains(r#"file_good{file="limits"} 0"#));
     wait_until("the file counts as broken", is_broken).await?;
     wait_for_cleanup(&server).await?;
     ensure!(total(&server).await? == 3);

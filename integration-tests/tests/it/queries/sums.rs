@@ -182,7 +182,7 @@ async fn sums_of_days_and_weeks_answer_as_single_profiles_do() -> anyhow::Result
         draw_fleet(random, midnight_ms).into_iter().partition(|it| it.pod == 3 && random.random_bool(0.05));
     let merged = async |weeks: u32| {
         let line = format!("flamelake_compactor_merges_total{{level=\"3\"}} {weeks}");
-        wait_until("a week", async || Ok(servers[0].client().get_text("/metrics").await?.contains(&line))).await
+        wait_until("a week", async || Ok(servers[0].metrics().await?.contains(&line))).await
     };
     ensure!(!servers[0].log().contains("cannot export a metric"));
     send(&servers, &ledger, false).await?;

@@ -7,7 +7,7 @@ use super::*;
 
 /// Returns the labels and value of each metric series that reports a failed backup of a tenant.
 async fn list_failures(server: &Server) -> anyhow::Result<Vec<String>> {
-    let metrics = server.client().get_text("/metrics").await?;
+    let metrics = server.metrics().await?;
     let series =
         metrics.lines().filter_map(|line| line.strip_prefix("flamelake_backup_tenant_last_failure_timestamp_seconds"));
     Ok(series.filter(|line| !line.ends_with(" 0")).map(str::to_owned).collect())
