@@ -17,9 +17,9 @@ const WEIGHT_BYTES: u64 = 1024;
 
 /// The decoded samples of one block may use at most `1 / SAMPLES_SHARE` of the cache.
 const SAMPLES_SHARE: u64 = 4;
-/// Background queries get `1 / BACKGROUND_SHARE` of the cache.
-const BACKGROUND_SHARE: u64 = 8;
-/// Their blocks are closed after this time without use. It is longer than the usual pause between two rounds of findings.
+/// See [`size_background_tier`].
+const SMALL_CACHE_BYTES: u64 = 128 << 20;
+/// The blocks of background queries are closed after this time without use. It is longer than the usual pause between two rounds of findings.
 const BACKGROUND_IDLE_MAX: Duration = Duration::from_secs(7 * 60);
 
 type Key = (TenantId, Ulid);
@@ -80,7 +80,7 @@ impl OpenBlocks {
 
 impl BlockCache {
     pub(crate) fn new(bucket: Bucket, bytes_max: u64, metrics: Metrics) -> Self {
-        let background_bytes = bytes_max / BACKGROUND_SHARE;
+        let background_bytes = size_background_tier(bytes_max);
         let main = OpenBlocks::new(bytes_max - background_bytes, None);
         Self { bucket, tiers: [main, OpenBlocks::new(background_bytes, Some(BACKGROUND_IDLE_MAX))], metrics }
     }
@@ -157,6 +157,13 @@ impl BlockCache {
             tier.readers.invalidate(&(tenant.clone(), ulid)).await;
         }
     }
+}
+
+/// Background queries get an eighth of a small cache, and a quarter of any further memory. A large cache is meant for a large fleet, whose
+/// unmerged blocks each have the metadata of all services.
+fn size_background_tier(bytes_max: u64) -> u64 {
+    let small_part = bytes_max.min(SMALL_CACHE_BYTES);
+    small_part / 8 + (bytes_max - small_part) / 4
 }
 
 fn weight(reader: &BlockReader) -> u32 {
