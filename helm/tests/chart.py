@@ -1409,11 +1409,12 @@ def monitoring_is_whole():
 
 
 class Operators(dict):
-    """Secrets that an operator would have made: certificates and keys for whatever name."""
+    """Secrets that an operator would have made: certificates, keys and tokens for whatever name."""
 
     def __init__(self, folder, server):
         super().__init__()
-        self.files = secure_secrets(folder, server)["internal"] | {name: b"secret" for name in (
+        secure = secure_secrets(folder, server)
+        self.files = secure["internal"] | secure["tokens"] | {name: b"secret" for name in (
             "access-key-id", "secret-access-key", "account-key", "username", "password")} | {"service-account.json": b"{}"}
 
     def __missing__(self, name):
