@@ -7,6 +7,7 @@ mod table;
 
 use std::sync::{LazyLock, OnceLock};
 
+use aho_corasick::{AhoCorasick, MatchKind};
 use regex_automata::meta::Regex;
 
 pub use self::table::FrameKind;
@@ -39,7 +40,8 @@ struct Cell {
     sorted: Vec<&'static str>,
     /// For each first byte, where its texts begin in `sorted`. One more entry marks the end.
     starts: Vec<u16>,
-    search: OnceLock<Regex>,
+    parts: OnceLock<AhoCorasick>,
+    pattern: OnceLock<Regex>,
 }
 
 impl Cell {
@@ -49,13 +51,17 @@ impl Cell {
         self.sorted[self.starts[first].into()..self.starts[first + 1].into()].iter().copied()
     }
 
-    /// Whether `text` contains one of the texts. `to_pattern` turns each into a regular expression.
-    fn is_found_in(&self, text: &str, to_pattern: fn(&str) -> String) -> bool {
-        let search = self.search.get_or_init(|| {
-            let patterns: Vec<_> = self.sorted.iter().copied().map(to_pattern).collect();
-            Regex::new(&patterns.join("|")).expect("a test compiles every row")
-        });
-        search.is_match(text)
+    /// Whether `text` contains one of the texts.
+    fn has_part_of(&self, text: &str) -> bool {
+        // Only the leftmost kinds of search use vector instructions.
+        let build = || AhoCorasick::builder().match_kind(MatchKind::LeftmostFirst).build(&self.sorted);
+        self.parts.get_or_init(|| build().expect("a test compiles every row")).is_match(text)
+    }
+
+    /// Whether one of the texts, as a regular expression, matches `text`.
+    fn has_pattern_for(&self, text: &str) -> bool {
+        let build = || Regex::new(&self.sorted.join("|")).expect("a test compiles every row");
+        self.pattern.get_or_init(build).is_match(text)
     }
 }
 
@@ -120,9 +126,9 @@ impl FrameKind {
             }
             MatchMode::NameEnd => cell.sorted.iter().any(|end| text.ends_with(end)),
             MatchMode::NamePart | MatchMode::PathPart | MatchMode::InstallFolder | MatchMode::BinaryPart => {
-                cell.is_found_in(text, regex_syntax::escape)
+                cell.has_part_of(text)
             }
-            MatchMode::Pattern => cell.is_found_in(text, str::to_owned),
+            MatchMode::Pattern => cell.has_pattern_for(text),
             MatchMode::PackageRoot
             | MatchMode::PythonModule
             | MatchMode::RubyModule

@@ -13,19 +13,23 @@ use crate::frame_kind::{FrameKind, is_dispatching};
 /// Returns the reversed domain with which the package of a JVM method begins, such as `org/hibernate`. For other languages, the result can
 /// be the start of a path.
 pub fn organisation_of(function: &str) -> Option<&str> {
-    let package = package_of(function);
-    let mut segments = package.split(['/', '.']);
-    let top_level =
-        segments.next().filter(|it| matches!(it.len(), 2 | 3) && it.bytes().all(|byte| byte.is_ascii_lowercase()))?;
-    Some(&package[..top_level.len() + 1 + segments.next()?.len()])
+    organisation_in(package_of(function))
 }
 
-/// Whether a class follows the package of a function. That tells `org/acme/Cart.add` from Go's `app/cart.Item.Add`.
-fn is_jvm_method(function: &str) -> bool {
+fn organisation_in(package: &str) -> Option<&str> {
+    let top_level = package.bytes().take_while(u8::is_ascii_lowercase).count();
+    let rest = package[top_level..].strip_prefix(['/', '.']).filter(|_| matches!(top_level, 2 | 3))?;
+    Some(&package[..top_level + 1 + rest.find(['/', '.']).unwrap_or(rest.len())])
+}
+
+/// Returns the organisation if a class follows the package of the function. That tells `org/acme/Cart.add` from Go's `app/cart.Item.Add`.
+fn organisation_of_jvm_method(function: &str) -> Option<&str> {
+    // A method begins with its package, so most other names are ruled out without the slow search for that.
+    organisation_in(function)?;
     let package = package_of(function);
     let separator = if package.contains('/') { '/' } else { '.' };
-    let class = function.strip_prefix(package).and_then(|rest| rest.strip_prefix(separator));
-    class.is_some_and(starts_with_capital) && script_in(function).is_none()
+    let class = function.strip_prefix(package)?.strip_prefix(separator)?;
+    organisation_in(package).filter(|_| starts_with_capital(class) && script_in(function).is_none())
 }
 
 /// What a function means for the functions that it calls.
@@ -73,7 +77,7 @@ impl NameRole {
         match origin {
             CodeOrigin::Library if FrameKind::Host.includes(function) => Self::Host,
             CodeOrigin::Library if !is_dispatching(function) => Self::Library,
-            CodeOrigin::Own => match organisation_of(function).filter(|_| is_jvm_method(function)) {
+            CodeOrigin::Own => match organisation_of_jvm_method(function) {
                 Some(organisation) => Self::Presumed(organisation.len() as u32),
                 None => Self::Other,
             },
