@@ -1,6 +1,7 @@
 //! Finds the badges that the background check has not stored (docs/design/overview.md#badges). Short samples of all services show the
 //! suspects, and the detector then judges each of them, as it does for an overview.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_detection::finding::{FindingState, TroubleKind};
@@ -126,36 +127,50 @@ fn classify(probe: &Probe<'_>) -> ProbeKind {
 
 async fn list_suspects(probes: &[Probe<'_>]) -> Result<Vec<Suspect>, StatusError> {
     let mut samples = FleetSamples::new(probes.iter().map(classify).collect());
+    let mut reads = Vec::new();
     for (index, probe) in probes.iter().enumerate() {
-        let by_service = list_key_labels(probe.request);
         // A service may have run only between two samples, and be silent now.
-        let of_cpu_time = if probe.is_cpu_time { probe.selections() } else { Vec::new() };
-        for selection in of_cpu_time {
-            let names = by_service.iter().map(|name| (*name).to_owned()).collect();
-            let sets: BTreeSet<Labels> =
-                probe.api.frontend.execute(probe.request, Query::new(selection, kind::LabelSets { names })).await?;
-            let services = sets.iter().filter_map(|set| to_service_key(|name| set.get(name)));
-            for service in services {
+        if probe.is_cpu_time {
+            for service in list_services(probe).await? {
                 samples.add_service(service, index);
             }
         }
-        let pod_labels = WellKnownLabelKind::PROCESS_IDENTITY
-            .iter()
-            .filter_map(|kind| probe.find_label(kind.label_names().iter().copied()));
-        let by_pod: Vec<_> = by_service.iter().copied().chain(pod_labels).collect();
-        for (time, span) in list_sample_times(probe.find_end_ms()) {
-            if !probe.can_read(span.from_ms) {
-                continue;
-            }
-            let labels = if time == SampleTime::Now { &by_pod[..] } else { by_service };
-            for row in Box::pin(probe.during(span).read_rows(labels)).await? {
-                if let Some(service) = to_service_key(|name| row.labels.get(name).map(String::as_str)) {
-                    samples.add_sample(service, index, time, &row.reading);
-                }
+        let times = list_sample_times(probe.find_end_ms()).into_iter().filter(|(_, span)| probe.can_read(span.from_ms));
+        reads.extend(times.map(|(time, span)| (index, time, span)));
+    }
+    // The samples of one time come from the same blocks. A small cache still has them if these reads follow each other.
+    reads.sort_by_key(|(_, _, span)| Reverse(span.from_ms));
+    for (index, time, span) in reads {
+        let probe = &probes[index];
+        for row in Box::pin(probe.during(span).read_rows(&list_group_labels(probe, time))).await? {
+            if let Some(service) = to_service_key(|name| row.labels.get(name).map(String::as_str)) {
+                samples.add_sample(service, index, time, &row.reading);
             }
         }
     }
     run_blocking(move || samples.list_suspects()).await
+}
+
+/// Lists the keys of the services that have profiles in the whole range of a probe.
+async fn list_services(probe: &Probe<'_>) -> Result<Vec<String>, StatusError> {
+    let mut services = Vec::new();
+    for selection in probe.selections() {
+        let names = list_key_labels(probe.request).iter().map(|name| (*name).to_owned()).collect();
+        let query = Query::new(selection, kind::LabelSets { names });
+        let sets: BTreeSet<Labels> = probe.api.frontend.execute(probe.request, query).await?;
+        services.extend(sets.iter().filter_map(|set| to_service_key(|name| set.get(name))));
+    }
+    Ok(services)
+}
+
+/// Lists the labels by which a sample is grouped. Pods are compared only in the present.
+fn list_group_labels(probe: &Probe<'_>, time: SampleTime) -> Vec<&'static str> {
+    let mut labels = list_key_labels(probe.request).to_vec();
+    if time == SampleTime::Now {
+        let kinds = WellKnownLabelKind::PROCESS_IDENTITY.iter();
+        labels.extend(kinds.filter_map(|kind| probe.find_label(kind.label_names().iter().copied())));
+    }
+    labels
 }
 
 /// Examines the suspects of one request.
