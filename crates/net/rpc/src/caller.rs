@@ -10,7 +10,7 @@ use flamelake_runtime::spawn_blocking;
 use flamelake_runtime::system::is_client_own_user_or_root;
 use http::{Extensions, Request, Version, header};
 use tokio::net::TcpStream;
-use tokio::sync::OnceCell;
+use tokio::sync::{Mutex, OnceCell};
 
 use crate::host;
 
@@ -20,6 +20,10 @@ pub struct CallerAddress {
     /// The address of the client, or of the last proxy in front of this server.
     pub address: SocketAddr,
 }
+
+/// Lets one search of the machine's sockets run at a time. A search cannot be cancelled, but the wait for it can. So clients that time out
+/// and retry do not fill the blocking threads.
+static USER_LOOKUP: Mutex<()> = Mutex::const_new(());
 
 /// A connection from a loopback address. The server stores it in the extensions of its requests.
 #[derive(Debug)]
@@ -49,8 +53,12 @@ impl LoopbackConnection {
         let Some(connection) = extensions.get::<Arc<Self>>().cloned() else { return };
         let Self { client, server, .. } = *connection;
         let look_up = || async move {
-            let found = spawn_blocking(move || is_client_own_user_or_root(client, server)).await;
-            matches!(found, Ok(Some(true)))
+            let turn = USER_LOOKUP.lock().await;
+            let search = move || {
+                let _turn = turn;
+                is_client_own_user_or_root(client, server)
+            };
+            matches!(spawn_blocking(search).await, Ok(Some(true)))
         };
         if *connection.is_of_trusted_user.get_or_init(look_up).await {
             extensions.insert(TrustedUser);
