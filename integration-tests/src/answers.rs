@@ -24,8 +24,7 @@ pub fn decode_flame_graph(graph: &FlameGraph) -> anyhow::Result<CallTree> {
         ensure!(level.values.len() % 4 == 0, "level {depth} of the flame graph does not have four numbers per bar");
         let mut x = 0;
         let mut row = Vec::new();
-        for bar in level.values.chunks_exact(4) {
-            let [offset, total, own, name] = [bar[0], bar[1], bar[2], bar[3]];
+        for &[offset, total, own, name] in level.values.as_chunks::<4>().0 {
             let name = graph
                 .names
                 .get(usize::try_from(name)?)

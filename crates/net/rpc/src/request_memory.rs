@@ -160,7 +160,7 @@ impl RequestMemoryAccount {
     pub fn release_bytes(&self, bytes: usize) {
         let Some(share) = &self.0 else { return };
         let left = |held: usize| Some(held.saturating_sub(bytes));
-        let held = share.bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, left).unwrap_or_default();
+        let held = share.bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, left).unwrap_or_default();
         share.pool.release(held.min(bytes));
     }
 
@@ -189,7 +189,7 @@ impl Share {
             return Err(Refusal::Pressure { max: exceeded.limit_bytes });
         }
         let fits = |used: usize| used.checked_add(bytes).filter(|used| used <= max);
-        used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits).map_err(|_| Refusal::NoRoom { max: *max })?;
+        used.try_update(Ordering::Relaxed, Ordering::Relaxed, fits).map_err(|_| Refusal::NoRoom { max: *max })?;
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
         held.add(bytes as i64);
         Ok(())

@@ -16,7 +16,7 @@ use crate::file::{FILES, File};
 
 /// The response at `/` of a server that was compiled without the web UI.
 const NO_PAGE: &str = "Flamelake is running, but this binary was built without its web page.\n\
-    Build the page, then the server:  make web && make build  (needs Node 20)\n\
+    Build the page, then the server:  make web && make build  (needs Node 26)\n\
     Meanwhile: the Pyroscope data source of Grafana, or flamelake query --help\n";
 
 /// Returns the routes of the web UI: `/`, and the paths that older links use.

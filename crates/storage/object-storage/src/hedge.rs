@@ -30,11 +30,11 @@ impl Default for HedgeBudget {
 impl HedgeBudget {
     fn earn(&self) {
         let earned = |saved: u32| Some((saved + 1).min(SAVED_MAX * READS_PER_HEDGE));
-        let _ = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, earned);
+        let _ = self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, earned);
     }
 
     fn spend(&self) -> bool {
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |saved| saved.checked_sub(READS_PER_HEDGE)).is_ok()
+        self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, |saved| saved.checked_sub(READS_PER_HEDGE)).is_ok()
     }
 }
 

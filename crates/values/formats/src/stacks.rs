@@ -228,7 +228,9 @@ impl Stacks {
 /// Length of the common prefix of two byte strings.
 fn common_prefix(a: &[u8], b: &[u8]) -> usize {
     const STRIDE: usize = 16;
-    let strides = a.chunks_exact(STRIDE).zip(b.chunks_exact(STRIDE)).take_while(|(a, b)| a == b).count() * STRIDE;
+    let (a_strides, _) = a.as_chunks::<STRIDE>();
+    let (b_strides, _) = b.as_chunks::<STRIDE>();
+    let strides = a_strides.iter().zip(b_strides).take_while(|(a, b)| a == b).count() * STRIDE;
     strides + a[strides..].iter().zip(&b[strides..]).take_while(|(a, b)| a == b).count()
 }
 

@@ -166,7 +166,7 @@ pub fn is_one_of_functions(function: &str, listed: &[&str]) -> bool {
 
 /// Whether a name begins with `start`, in which a `/` also matches a `.` or the end.
 fn starts_with_path(name: &str, start: &str) -> bool {
-    let mut own = name.bytes().chain([b'/']);
+    let mut own = name.bytes().chain(*b"/");
     start.bytes().all(|wanted| own.next().is_some_and(|byte| byte == wanted || (byte, wanted) == (b'.', b'/')))
 }
 

@@ -36,7 +36,7 @@ impl MemoryAccount {
     }
 
     pub(crate) fn shrink(&self, bytes: u64) {
-        let _ = self.held.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |held| Some(held.saturating_sub(bytes)));
+        let _ = self.held.try_update(Ordering::Relaxed, Ordering::Relaxed, |held| Some(held.saturating_sub(bytes)));
     }
 
     /// Records that rows of this size are now in blocks, and stay in memory only for queries.

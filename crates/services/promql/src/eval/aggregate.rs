@@ -106,9 +106,10 @@ fn reduce_groups(
     let mut values = Vec::new();
     for ((name, labels), members) in groups {
         let index = result.index_of(name.clone(), labels.clone())?;
+        let values_at = |at: usize| members.iter().filter_map(move |member| series[*member].values[at]);
         for at in 0..steps.count {
             values.clear();
-            values.extend(members.iter().filter_map(|member| series[*member].values[at]));
+            values.extend(values_at(at));
             if !values.is_empty() {
                 result.set(index, at, reduce(at, &mut values));
             }

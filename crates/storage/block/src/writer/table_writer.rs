@@ -237,7 +237,7 @@ impl TableWriter {
         // So create a dummy file writer whose output is discarded.
         let properties = Arc::new(properties.build());
         let file = SerializedFileWriter::new(io::sink(), Arc::clone(&self.parquet_schema), Arc::clone(&properties))?;
-        let factory = ArrowRowGroupWriterFactory::new(&file, Arc::clone(&self.schema));
+        let factory = ArrowRowGroupWriterFactory::try_new(&file, Arc::clone(&self.schema))?;
         let mut writers = factory.create_column_writers(0)?.into_iter();
         let mut chunks = Vec::with_capacity(prepared.len());
         for (pieces, field) in prepared.into_iter().zip(self.schema.fields()) {

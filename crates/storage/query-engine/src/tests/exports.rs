@@ -99,7 +99,7 @@ proptest! {
         let top_k = top_k(&sources, &filter, max_nodes);
         let mut whole = sum(sources.iter().map(|source| export(source, &filter, None)));
         whole.truncate(max_nodes);
-        let mut cut = sum(sources.iter().enumerate().map(|(at, source)| export(source, &filter, Some(&top_k).filter(|_| at >= old))));
+        let mut cut = sum(sources.iter().enumerate().map(|(at, source)| export(source, &filter, (at >= old).then_some(&top_k))));
         prop_assert!(cut.try_truncate_like_flame_graph(expected(&top_k)).is_ok());
         prop_assert_eq!(pprof_meaning(&cut.encode(None)), pprof_meaning(&whole.encode(None)));
     }

@@ -35,7 +35,7 @@ impl Grid {
             let end = runs.last()?.end;
             let is_steady = is_most(long.clone().map(|run| run.len()).sum(), end - runs.first()?.start);
             let usual = median(long.flat_map(|run| list_known(&totals[run.clone()])));
-            Some(SteadyRun { usual: usual?, end }).filter(|_| is_steady)
+            is_steady.then_some(SteadyRun { usual: usual?, end })
         };
         let was_busy_first = |_: &SteadyRun| {
             let first = totals[self.find_first_minute()..].iter().take(STEADY).flatten().copied();

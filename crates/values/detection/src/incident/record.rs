@@ -149,9 +149,9 @@ impl Record {
         let mut first_change = count;
         for (id, pod) in &mut self.pods {
             let new = newer.pods.remove(id).unwrap_or_default();
-            for at in first..count {
+            for (at, stored) in pod.minutes.iter_mut().enumerate().take(count).skip(first) {
                 let minute = new.minutes.get(at - first + first_of_newer).copied().unwrap_or_default();
-                if !std::mem::replace(&mut pod.minutes[at], minute).has_same_profiles(minute) {
+                if !std::mem::replace(stored, minute).has_same_profiles(minute) {
                     first_change = first_change.min(at);
                 }
             }

@@ -119,14 +119,14 @@ impl<'a> FunctionHistory<'a> {
         let onset = calm_runs.iter().rfind(|run| run.len() >= RECENT)?.end;
         let calm = calm_runs.into_iter().max_by_key(Range::len)?;
         let earlier = values[..onset].iter().copied();
-        Some(Rise {
+        let rise = Rise {
             reference: Reference::Past,
             calm: minutes[calm.start]..minutes[calm.end - 1] + 1,
             onset: *minutes.get(onset)?,
             usual: median(earlier.clone())?,
             level,
-        })
-        .filter(|_| level >= RISE * quantile(earlier, MOST))
+        };
+        (level >= RISE * quantile(earlier, MOST)).then_some(rise)
     }
 
     /// Whether episodes like this one recur in any pod. Also true if some pod has had this cost most of the time, as an elected leader

@@ -105,10 +105,10 @@ impl Weights {
             | EventCategory::WallOther
             | EventCategory::DatadogWall => [Some(wall), None],
             EventCategory::CpuTime => [Some((Kind::Cpu, 1)), None],
-            EventCategory::DatadogCpu => [Some(cpu).filter(|_| !cpu_time), None],
+            EventCategory::DatadogCpu => [(!cpu_time).then_some(cpu), None],
             EventCategory::DatadogAlloc => [Some((Kind::AllocSample, 1)), None],
             EventCategory::Plain(Kind::AllocSample) if datadog_alloc => [None, None],
-            EventCategory::Error => [Some((Kind::Exception, 1)).filter(|_| !exception), None],
+            EventCategory::Error => [(!exception).then_some((Kind::Exception, 1)), None],
             EventCategory::Plain(kind) => [Some((kind, 1)), None],
         };
         shares.into_iter().flatten()
