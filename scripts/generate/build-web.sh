@@ -14,7 +14,7 @@ mode="${1:-}"
 
 sources=(index.html vite.config.ts tsconfig.json package.json package-lock.json src public scripts)
 if [ -f dist/index.html ] && [ -z "$(find "${sources[@]}" -newer dist/index.html -type f)" ]; then exit 0; fi
-command -v npm >/dev/null || give_up "Node is not installed, so the web UI is not built (it requires Node 20.19 or newer: apt-get install nodejs npm, or brew install node)"
+command -v npm >/dev/null || give_up "Node is not installed, so the web UI is not built (it requires Node 26: https://nodejs.org)"
 if [ ! -d node_modules ] || [ package-lock.json -nt node_modules/.package-lock.json ]; then
   say "installing the web UI's build dependencies (npm ci)"
   npm ci --silent --no-progress || give_up "npm ci failed, so the web UI is not built"

@@ -1,1 +1,0 @@
-import{o as e}from"./finding-page-rZ5b34Sg.js";import{h as t}from"./index-B4LZ5304.js";import{S as n}from"./all-DxlRokNh.js";var r=n();function i(){let n=e().data?.finding;return n?(0,r.jsx)(`section`,{className:`card finding-banner`,"aria-label":`Finding`,children:(0,r.jsx)(`ul`,{className:`finding-list`,children:(0,r.jsx)(t,{finding:n})})}):null}export{i as FindingBanner};
