@@ -19,7 +19,7 @@ updates:
     directory: /deploy/docker
     schedule: {interval: weekly}
     ignore:
-      # The version of Rust changes in Cargo.toml, the workflows and the image together.
+      # The version of Rust changes in Cargo.toml, .github and the image together.
       - dependency-name: rust
   - package-ecosystem: docker-compose
     directory: /deploy/compose
@@ -33,7 +33,7 @@ updates:
     ignore:
       - {dependency-name: "*coreos/etcd", update-types: ["version-update:semver-major", "version-update:semver-minor"]}
   - package-ecosystem: github-actions
-    directory: /
+    directories: [/, /.github/actions/toolchains]
     schedule: {interval: weekly}
     groups:
       actions: {patterns: ["*"]}

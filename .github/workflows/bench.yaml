@@ -15,7 +15,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with: {fetch-depth: 0}
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - uses: ./.github/actions/toolchains
       - uses: Swatinem/rust-cache@v2
       - run: scripts/lib/install-tools.sh build
       - name: Before

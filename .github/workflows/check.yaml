@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v6
-      - run: rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt && rustup default 1.95
+      - uses: ./.github/actions/toolchains
       - uses: Swatinem/rust-cache@v2
       - run: make check
   audit:
@@ -23,7 +23,7 @@ jobs:
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v6
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - uses: ./.github/actions/toolchains
       - uses: Swatinem/rust-cache@v2
       - run: cargo install cargo-deny --locked --version 0.20.2
       - run: cargo deny check advisories

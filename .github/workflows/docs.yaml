@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - uses: ./.github/actions/toolchains
       - uses: Swatinem/rust-cache@v2
       - run: make build && scripts/lib/install-tools.sh test && scripts/lib/install-tools.sh s3 && scripts/lib/install-tools.sh recipes
       # As root, for a network of its own in which port 4040 is free.

@@ -17,7 +17,7 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v6
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - uses: ./.github/actions/toolchains
       - uses: Swatinem/rust-cache@v2
       - run: make server
       - run: scripts/release/package.sh dist

@@ -16,7 +16,7 @@ jobs:
       - uses: actions/checkout@v6
       - id: list
         run: echo "tests=$(scripts/real/run.sh --list | jq --raw-input . | jq --slurp --compact-output .)" >> "$GITHUB_OUTPUT"
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - uses: ./.github/actions/toolchains
       - uses: Swatinem/rust-cache@v2
       - run: make server
       - uses: actions/upload-artifact@v7
@@ -33,12 +33,7 @@ jobs:
       - uses: actions/checkout@v6
         # The tests of upgrades build earlier releases.
         with: {fetch-depth: 0}
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
-      - uses: actions/setup-go@v6
-        with: {go-version: "1.26"}
-      - uses: actions/setup-java@v5
-        # `findings` needs the sizes of old objects, which only JDK 25 records.
-        with: {distribution: temurin, java-version: "${{ matrix.test == 'findings' && '25' || '21' }}"}
+      - uses: ./.github/actions/toolchains
       - uses: mamba-org/setup-micromamba@v3
       - uses: actions/download-artifact@v8
         with: {name: server, path: target/release}

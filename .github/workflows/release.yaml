@@ -17,13 +17,13 @@ jobs:
           - {runner: ubuntu-24.04-arm, arch: arm64}
     runs-on: ${{ matrix.runner }}
     # The runner's own glibc is too new. build.sh checks that the binary runs on 2.35.
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     env: {CARGO_TARGET_DIR: /tmp/target}
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v6
       - uses: actions/setup-node@v6
-        with: {node-version: "24"}
+        with: {node-version: "26"}
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: scripts/release/build.sh dist "$GITHUB_REF_NAME"
       - name: The vector instructions of this architecture write the same frames
@@ -37,11 +37,7 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v6
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
-      - uses: actions/setup-node@v6
-        with: {node-version: "24"}
-      - uses: actions/setup-python@v6
-        with: {python-version: "3.13"}
+      - uses: ./.github/actions/toolchains
       - run: brew install protobuf gnu-tar
       - run: make server
       - run: scripts/release/package.sh dist

@@ -17,9 +17,7 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v6
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
-      - uses: actions/setup-go@v6
-        with: {go-version: "1.26"}
+      - uses: ./.github/actions/toolchains
       - uses: mamba-org/setup-micromamba@v3
       - uses: Swatinem/rust-cache@v2
       - uses: actions/cache@v5
@@ -31,9 +29,7 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v6
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
-      - uses: actions/setup-python@v6
-        with: {python-version: "3.13"}
+      - uses: ./.github/actions/toolchains
       - run: brew install protobuf
       - uses: Swatinem/rust-cache@v2
       # The programs that some tests use are installed only on Linux, so a skip is no failure here.

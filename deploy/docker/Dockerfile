@@ -1,13 +1,13 @@
 # One image for every role: `docker build -f deploy/docker/Dockerfile -t flamelake .`
 # The page is the same for every machine.
-FROM --platform=$BUILDPLATFORM node:24-trixie-slim AS page
+FROM --platform=$BUILDPLATFORM node:26-trixie-slim AS page
 WORKDIR /src
 COPY scripts/generate/build-web.sh scripts/generate/
 COPY web web
 RUN scripts/generate/build-web.sh
 RUN npm --prefix web run --silent sbom > /web.cdx.json
 
-FROM rust:1.95-trixie AS build
+FROM rust:1.100-trixie AS build
 RUN apt-get update && apt-get install -y --no-install-recommends protobuf-compiler libprotobuf-dev python3 && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .

@@ -43,7 +43,7 @@ def message(*fields: tuple[int, Any]) -> bytes:
     return b"".join(field(*each) for each in fields)
 
 
-def requests(start: int, end: int, adhoc: "Adhoc") -> list[tuple[str, str, str, Any]]:
+def requests(start: int, end: int, adhoc: Adhoc) -> list[tuple[str, str, str, Any]]:
     """View, name, path, body: a dict is JSON of the browser, bytes are protobuf of the data source, None is a GET."""
     checkout = f'{{service_name="{adhoc.service}",}}'
     matchers = [f'{{__profile_type__="{CPU}", service_name="{adhoc.service}"}}']

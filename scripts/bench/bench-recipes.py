@@ -78,7 +78,7 @@ LANGUAGES = {
         Recipe("flamelake scrape", "./service-go $THREADS", f"sleep 2; exec {exercised.binary()} scrape 127.0.0.1:$PORT --label service_name=shop"),
     ]),
     "Python": Language(" && ".join([
-        "python3 -m venv venv && venv/bin/pip install --quiet pyroscope-io==1.4.0 ddtrace==4.16.1 py-spy==0.4.4",
+        "python3 -m venv venv && venv/bin/pip install --quiet pyroscope-io==2.0.1 ddtrace==4.18.1 py-spy==0.4.4",
         write_command("sdk/sitecustomize.py", PYTHON_SDK),
         write_command("native/sitecustomize.py", PYTHON_SDK.replace("})", "}, gil_only=False)")),
     ]), [
@@ -100,7 +100,7 @@ LANGUAGES = {
         Recipe("Flight Recorder", f"java -XX:FlightRecorderOptions:stackdepth=1024,repository=. -XX:StartFlightRecording=settings=profile {JAVA}", pushes=False),
     ]),
     "Node.js": Language(" && ".join([
-        "npm install --prefix . --ignore-scripts --no-audit --no-fund --silent dd-trace@5.134.0 @pyroscope/nodejs@0.6.4",
+        "npm install --prefix . --ignore-scripts --no-audit --no-fund --silent dd-trace@6.24.0 @pyroscope/nodejs@0.7.2",
         write_command("sdk.cjs", quote_manual(r"```js\n(.*?)\n```").replace(f"'{MANUAL_URL}'", "process.env.URL")),
     ]), [
         Recipe("none", f"node {SOURCES}/service.js", pushes=False),

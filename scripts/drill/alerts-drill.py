@@ -137,7 +137,7 @@ class Cause:
     """A decorator that registers a fault to inject. `alerts` maps each expected alert to a regular expression that the output of its runbook must
     match during the fault."""
 
-    all: "list[Cause]" = []
+    all: list[Cause] = []
 
     def __init__(self, alerts: dict[str, str], where: str = "front-0", may_fail: Collection[str] = (), patience: float = PATIENCE) -> None:
         self.alerts, self.where, self.may_fail, self.patience = alerts, where, may_fail, patience

@@ -5,7 +5,7 @@
 # Usage: scripts/lib/image-bases.sh IMAGE…, where IMAGE is distroless, rust, node or systemd (a bootable Debian). Requires root, buildah and
 # debootstrap.
 set -euo pipefail
-distroless=gcr.io/distroless/cc-debian13:nonroot rust=docker.io/library/rust:1.95-trixie node=docker.io/library/node:24-trixie-slim systemd=localhost/flamelake-systemd
+distroless=gcr.io/distroless/cc-debian13:nonroot rust=docker.io/library/rust:1.100-trixie node=docker.io/library/node:26-trixie-slim systemd=localhost/flamelake-systemd
 debian_release=trixie
 mirror="${DEBIAN_MIRROR:-http://deb.debian.org/debian}"
 path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin

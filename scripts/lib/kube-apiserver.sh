@@ -15,7 +15,7 @@ trap 'rm -rf "$SCRATCH"' EXIT
 cd "$SCRATCH"
 cat > go.mod <<EOF
 module kube
-go 1.26
+go 1.27
 require k8s.io/kubernetes v$VERSION
 EOF
 # The go.mod of Kubernetes replaces its k8s.io modules with local folders. Replace them with their published versions instead.

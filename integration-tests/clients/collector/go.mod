@@ -1,6 +1,6 @@
 module flamelake.test/collector
 
-go 1.26.0
+go 1.27
 
 require (
 	github.com/open-telemetry/opentelemetry-collector-contrib/processor/k8sattributesprocessor v1.4.1

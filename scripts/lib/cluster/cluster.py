@@ -18,7 +18,7 @@ class Cluster(Processes):
     may stop a process, and restart it with other flags or another build (see `role`)."""
 
     def __init__(self, folder: str | pathlib.Path, roles: Mapping[str, str] = ROLES, flags: Sequence[str] = (), *, binary: str | None = None,
-                 flags_of: Callable[["Cluster", str], list[str]] = lambda _, _name: [], etcds: int = 1, ports: Mapping[str, int] | None = None,
+                 flags_of: Callable[[Cluster, str], list[str]] = lambda _, _name: [], etcds: int = 1, ports: Mapping[str, int] | None = None,
                  s3_server: str = "versitygw", etcd_flags: Sequence[str] = ()) -> None:
         """`flags` apply to all Flamelake processes, and `flags_of` returns the initial flags of one process. Ports that are not in `ports` are chosen
         automatically. `s3_server` can also be "minio"."""

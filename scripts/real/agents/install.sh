@@ -7,10 +7,10 @@ cp "$here/shop.js" "$here/shop.py" "$folder"
 
 [ -e "$folder/venv/bin/flask" ] || {
   /usr/bin/python3 -m venv "$folder/venv"
-  "$folder/venv/bin/pip" install --quiet flask opentelemetry-sdk pyroscope-io==1.4.0 pyroscope-otel==1.1.0 ddtrace==4.16.1
+  "$folder/venv/bin/pip" install --quiet flask opentelemetry-sdk pyroscope-io==2.0.1 pyroscope-otel==1.1.1 ddtrace==4.18.1
 }
 [ -e "$folder/node_modules/.package-lock.json" ] \
-  || npm install --prefix "$folder" --ignore-scripts --no-audit --no-fund --silent dd-trace@5.134.0 @pyroscope/nodejs@0.6.4
+  || npm install --prefix "$folder" --ignore-scripts --no-audit --no-fund --silent dd-trace@6.24.0 @pyroscope/nodejs@0.7.2
 for artifact in io.pyroscope:agent:2.9.2 com.datadoghq:dd-java-agent:1.68.1; do
   IFS=: read -r _ name version <<<"$artifact"
   [ -e "$folder/$name-$version.jar" ] || mvn --quiet --batch-mode dependency:copy "-Dartifact=$artifact" "-DoutputDirectory=$folder"

@@ -18,7 +18,7 @@ def rank_items() -> int:
     return sum(range(1_050_000 if IS_FAULTY else 150_000))  # fault: slower
 
 
-def reserve_stock(stock: "threading.Lock") -> None:
+def reserve_stock(stock: threading.Lock) -> None:
     with stock:  # fault: wait
         time.sleep(0.2 if IS_FAULTY else 0.001)
 

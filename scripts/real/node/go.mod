@@ -1,3 +1,3 @@
 module flamelake.test/node
 
-go 1.26.0
+go 1.27

@@ -7,7 +7,7 @@ shift
 
 install_for_node() {
   cp "$here/$stack"/*.js "$folder/$stack"
-  npm install --prefix "$folder/$stack" --ignore-scripts --no-audit --no-fund --silent @pyroscope/nodejs@0.6.4 "$@"
+  npm install --prefix "$folder/$stack" --ignore-scripts --no-audit --no-fund --silent @pyroscope/nodejs@0.7.2 "$@"
 }
 
 for name in "$@"; do
@@ -30,7 +30,7 @@ for name in "$@"; do
     django)
       cp "$here/django/django_orders.py" "$folder/orders.py"
       /usr/bin/python3 -m venv "$folder/orders-venv"
-      "$folder/orders-venv/bin/pip" install --quiet 'django==5.2.*' 'waitress==3.*' pyroscope-io==1.4.0
+      "$folder/orders-venv/bin/pip" install --quiet 'django==5.2.*' 'waitress==3.*' pyroscope-io==2.0.1
       ;;
   esac
 done

@@ -6,6 +6,6 @@ mkdir -p "$folder"
 cp "$here/worker.js" "$here/worker.py" "$folder"
 
 (cd "$here" && go build -trimpath -buildvcs=false -o "$folder/worker-go" .)
-npm install --prefix "$folder" --ignore-scripts --no-audit --no-fund --silent dd-trace@5.134.0
+npm install --prefix "$folder" --ignore-scripts --no-audit --no-fund --silent dd-trace@6.24.0
 /usr/bin/python3 -m venv "$folder/venv"
-"$folder/venv/bin/pip" install --quiet pyroscope-io==1.4.0
+"$folder/venv/bin/pip" install --quiet pyroscope-io==2.0.1

@@ -1,14 +1,14 @@
 module example.com/orders
 
-go 1.26.8
+go 1.27
 
 require (
-	github.com/grafana/pyroscope-go v1.5.0
+	github.com/grafana/pyroscope-go v1.5.1
 	github.com/labstack/echo/v4 v4.16.6
 )
 
 require (
-	github.com/grafana/pyroscope-go/godeltaprof v0.1.12 // indirect
+	github.com/grafana/pyroscope-go/godeltaprof v0.1.13 // indirect
 	github.com/klauspost/compress v1.20.2 // indirect
 	github.com/labstack/gommon v0.5.0 // indirect
 	github.com/mattn/go-colorable v0.1.15 // indirect

@@ -1,16 +1,16 @@
 module example.com/orders
 
-go 1.26.8
+go 1.27
 
 require (
-	github.com/grafana/pyroscope-go v1.5.0
-	modernc.org/sqlite v1.63.0
+	github.com/grafana/pyroscope-go v1.5.1
+	modernc.org/sqlite v1.64.0
 )
 
 require (
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/google/uuid v1.6.0 // indirect
-	github.com/grafana/pyroscope-go/godeltaprof v0.1.12 // indirect
+	github.com/grafana/pyroscope-go/godeltaprof v0.1.13 // indirect
 	github.com/klauspost/compress v1.20.2 // indirect
 	github.com/mattn/go-isatty v0.0.24 // indirect
 	github.com/ncruces/go-strftime v1.1.0 // indirect
