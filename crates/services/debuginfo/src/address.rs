@@ -54,11 +54,12 @@ impl BinaryLayout {
         let in_mapping = address.checked_sub(mapping.memory_start)?;
         let offset = in_mapping.checked_add(mapping.file_offset)?;
         let holds = |segment: &&ElfSegment| offset.wrapping_sub(segment.offset) < segment.file_bytes;
-        if let Some(segment) = self.segments.iter().find(holds) {
+        // A separate debug file lacks the code. What it keeps, such as notes, has moved to other offsets.
+        let has_code = self.segments.iter().any(|segment| segment.is_executable && segment.file_bytes > 0);
+        if has_code && let Some(segment) = self.segments.iter().find(holds) {
             return (offset - segment.offset).checked_add(segment.address);
         }
-        // A separate debug file has no valid file offsets. If it has exactly one executable segment, assume that the mapping starts at that
-        // segment's page.
+        // If the file has exactly one executable segment, assume that the mapping starts at that segment's page.
         let mut executable = self.segments.iter().filter(|segment| segment.is_executable);
         let (segment, None) = (executable.next()?, executable.next()) else { return None };
         (segment.address / PAGE * PAGE).checked_add(in_mapping)
@@ -110,6 +111,9 @@ mod tests {
         };
         let mapped = mapping(0x7f00_0000, 0x7f00_1000, 0x1000);
         assert_eq!(debug_file.address_in_file(0x7f00_0050, &mapped), Some(0x2050), "offsets are lost");
+        let mut with_notes = debug_file;
+        with_notes.segments.push(segment(0x1000, 0x800, 0x3000, false));
+        assert_eq!(with_notes.address_in_file(0x7f00_0050, &mapped), Some(0x2050), "notes are where the code was");
 
         let fixed = BinaryLayout { is_fixed: true, segments: vec![segment(0, 0x800, 0x40_0000, true)] };
         assert_eq!(fixed.address_in_file(0x40_0010, &mapping(0x40_0000, 0x40_1000, 0)), Some(0x40_0010));
