@@ -80,7 +80,8 @@ fn builder(
 /// name of an account.
 fn from_environment(config: &GcsConfig, environment: &[(String, String)]) -> GoogleCloudStorageBuilder {
     use GoogleConfigKey::{BearerToken, ServiceAccount, ServiceAccountKey};
-    let mut builder = GoogleCloudStorageBuilder::new();
+    // Bulk deletes use the JSON API, which emulators and proxies of the XML API lack.
+    let mut builder = GoogleCloudStorageBuilder::new().with_disable_bulk_delete(true);
     let mut has_account = !config.service_account.is_empty();
     for (name, value) in environment.iter().filter(|(name, _)| name.starts_with("GOOGLE_")) {
         match name.to_ascii_lowercase().parse() {
