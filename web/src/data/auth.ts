@@ -13,7 +13,8 @@ const TENANTS_MAX = 8;
 /** Returns the browser's storages. If it refuses them, the token is only kept in memory until the page is closed. */
 function stores(): Storage[] {
   try {
-    return [sessionStorage, localStorage];
+    // Where storage is turned off, reading it either throws or gives nothing.
+    return [sessionStorage, localStorage].filter(Boolean);
   } catch {
     return [];
   }

@@ -78,7 +78,6 @@ export function ChangeTable({ rows, sure, baseline, unit, sort, ascending, setSo
                 className="link plain"
                 tabIndex={i === reachable ? 0 : -1}
                 title={row.name}
-                aria-label={`${row.name}: show it in the flame graph`}
                 aria-pressed={row.name === marked}
                 onFocus={() => setActive(i)}
               >

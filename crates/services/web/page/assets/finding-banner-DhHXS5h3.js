@@ -1,1 +1,0 @@
-import{o as e}from"./finding-page-D9l8wdrc.js";import{h as t}from"./index-BE1govmZ.js";import{C as n}from"./all-Bj999Jop.js";var r=n();function i(){let n=e().data?.finding;return n?r.jsx(`section`,{className:`card finding-banner`,"aria-label":`Finding`,children:r.jsx(`ul`,{className:`finding-list`,children:r.jsx(t,{finding:n})})}):null}export{i as FindingBanner};
