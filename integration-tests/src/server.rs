@@ -511,18 +511,25 @@ pub fn flamelake_command() -> anyhow::Result<Command> {
     Ok(command)
 }
 
+/// The folder `<target>/<profile>` of the running test.
+fn profile_dir() -> anyhow::Result<PathBuf> {
+    let test = std::env::current_exe()?;
+    let build = test.ancestors().find(|folder| folder.ends_with("build"));
+    let profile = build.and_then(Path::parent).context("the test binary is not below <target>/<profile>/build")?;
+    Ok(profile.to_owned())
+}
+
+/// The folder `<target>/clients`, where `scripts/lib/install-tools.sh test` installs the SDKs and other clients.
+pub fn clients_dir() -> anyhow::Result<PathBuf> {
+    Ok(profile_dir()?.with_file_name("clients"))
+}
+
 /// The path of the `flamelake` binary under test.
 pub fn binary_path() -> anyhow::Result<PathBuf> {
     if let Some(path) = std::env::var_os("FLAMELAKE_BIN") {
         return Ok(PathBuf::from(path));
     }
-    // The test binary is `<target>/<profile>/deps/<name>`.
-    let test = std::env::current_exe()?;
-    let path = test
-        .parent()
-        .and_then(Path::parent)
-        .context("the test binary is not in <target>/<profile>/deps")?
-        .join("flamelake");
+    let path = profile_dir()?.join("flamelake");
     ensure!(path.is_file(), "{} does not exist: build it with `make test`, or set FLAMELAKE_BIN", path.display());
     Ok(path)
 }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::server::binary_path;
+use flamelake_integration_tests::server::{binary_path, clients_dir};
 use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_cpu};
 use flamelake_testkit::tools;
 use serde_json::{Value, json};
@@ -158,10 +158,7 @@ async fn an_assistant_reads_files_without_a_server() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn the_inspector_calls_a_tool() -> anyhow::Result<()> {
-    // The test binary is in `<target>/<profile>/deps`, and `scripts/lib/install-tools.sh` installs clients in `<target>/clients`.
-    let test = std::env::current_exe()?;
-    let target = test.ancestors().nth(3).context("a test lies in deps/")?;
-    let program = target.join("clients/inspector/node_modules/@modelcontextprotocol/inspector-cli/build/cli.js");
+    let program = clients_dir()?.join("inspector/node_modules/@modelcontextprotocol/inspector-cli/build/cli.js");
     if !program.is_file() {
         tools::skip_test_for_missing_tool("the_inspector_calls_a_tool", "npm", "the MCP Inspector is not installed");
         return Ok(());

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{CPU, TimeRange, query_tree};
+use flamelake_integration_tests::server::clients_dir;
 use flamelake_integration_tests::{Server, ServerOptions};
 use flamelake_testkit::{MissingTestPrerequisite, report_skipped_test, tools};
 use serde_json::json;
@@ -104,12 +105,6 @@ impl Drop for Sender {
 
 fn client(path: &str) -> PathBuf {
     flamelake_testkit::cargo_package_dir().join("clients").join(path)
-}
-
-/// The folder `<target>/clients`, where `scripts/lib/install-tools.sh test` installs the SDKs. The test binary is in
-/// `<target>/<profile>/deps`.
-fn clients_dir() -> anyhow::Result<PathBuf> {
-    Ok(std::env::current_exe()?.ancestors().nth(3).context("a test lies in deps/")?.join("clients"))
 }
 
 /// Returns whether `program` can be run and the SDK at `sdk` exists, and otherwise reports a skip. `make test` installs the SDK with
@@ -281,7 +276,7 @@ async fn the_go_sdk_pushes() -> anyhow::Result<()> {
     }
 
     let (goroutines, _) =
-        wait_for("goroutines:goroutine:count:goroutine:count".to_owned(), "main.goContendsHere").await?;
+        wait_for("goroutine:goroutine:count:goroutine:count".to_owned(), "main.goContendsHere").await?;
     ensure!((goroutines - 6) * 1000 * MS <= 3 * sender.age(), "three run it, asked once a second: {goroutines}");
     for name in ["mutex", "block"] {
         let kind = |value: &str| format!("{name}:{value}:contentions:count");
