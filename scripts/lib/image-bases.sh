@@ -43,14 +43,14 @@ debian() {
 make_rust() {
   debian "$scratch/rust" build-essential,git
   mkdir -p "$scratch/rust/usr/local/cargo" "$scratch/rust/usr/local/rustup/toolchain"
-  cp -r "$(rustc --print sysroot)"/{bin,lib} "$scratch/rust/usr/local/rustup/toolchain"
+  cp -R "$(rustc --print sysroot)"/{bin,lib} "$scratch/rust/usr/local/rustup/toolchain"
   commit "$scratch/rust" "$rust" --env CARGO_HOME=/usr/local/cargo --env PATH="/usr/local/rustup/toolchain/bin:$path"
 }
 make_node() {
   debian "$scratch/node" libstdc++6
   mkdir -p "$scratch/node/usr/local/bin" "$scratch/node/usr/local/lib/node_modules"
   cp "$(command -v node)" "$scratch/node/usr/local/bin/node"
-  cp -r "$(npm root --global)/npm" "$scratch/node/usr/local/lib/node_modules/npm"
+  cp -R "$(npm root --global)/npm" "$scratch/node/usr/local/lib/node_modules/npm"
   ln -s ../lib/node_modules/npm/bin/npm-cli.js "$scratch/node/usr/local/bin/npm"
   commit "$scratch/node" "$node" --env PATH="$path" --env NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt
 }

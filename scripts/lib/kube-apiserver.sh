@@ -5,7 +5,7 @@ set -euo pipefail
 
 VERSION=1.37.2
 BIN="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}"
-if "$BIN/kube-apiserver" --version 2>/dev/null | grep -q "v$VERSION"; then
+if [[ "$("$BIN/kube-apiserver" --version 2>/dev/null)" == *"v$VERSION"* ]]; then
   echo "kube-apiserver $VERSION is already installed"
   exit 0
 fi

@@ -6,7 +6,7 @@ cd "$(dirname "$0")/../.."
 scripts/generate/build-web.sh
 scratch="$(mktemp -d)"
 trap 'rm -rf "$scratch"' EXIT
-cp -r web/dist/. "$scratch"
+cp -R web/dist/. "$scratch"
 rm -f "$scratch"/.gitkeep*
 if [ "${1:-}" = --check ]; then
   diff --recursive --brief crates/services/web/page "$scratch" || { echo "web-snapshot: crates/services/web/page is older than its sources: run scripts/release/web-snapshot.sh"; exit 1; }
@@ -14,5 +14,5 @@ if [ "${1:-}" = --check ]; then
 fi
 rm -rf crates/services/web/page
 mkdir crates/services/web/page
-cp -r "$scratch"/. crates/services/web/page
+cp -R "$scratch"/. crates/services/web/page
 du -sh crates/services/web/page
