@@ -18,10 +18,12 @@ import exercised
 from cluster import TOOLS
 
 INSTALLED, SOURCES = TOOLS.parent / "datadog", pathlib.Path(__file__).parent / "datadog"
+# Without these, the JVM itself warns about the agent.
+JVM_FLAGS = ["-Xshare:off", "--enable-native-access=ALL-UNNAMED", "--sun-misc-unsafe-memory-access=allow"]
 PROGRAMS: dict[str, list[str | pathlib.Path]] = {
     "python": [INSTALLED / "bin/ddtrace-run", INSTALLED / "bin/python", SOURCES / "traced.py"],
     "go": [TOOLS / "datadog-shop"],
-    "java": [shutil.which("java") or "java", "-Xshare:off", f"-javaagent:{INSTALLED / 'dd-java-agent-1.68.1.jar'}", "-cp", INSTALLED, "Shop"],
+    "java": [shutil.which("java") or "java", *JVM_FLAGS, f"-javaagent:{INSTALLED / 'dd-java-agent-1.68.1.jar'}", "-cp", INSTALLED, "Shop"],
     "node": [shutil.which("node") or "node", SOURCES / "shop.js"],
 }
 SETTINGS = {"DD_PROFILING_ENABLED": "true", "DD_VERSION": "1.2", "DD_TAGS": "pod:shop-1", "DD_INSTRUMENTATION_TELEMETRY_ENABLED": "false", "DD_CRASHTRACKING_ENABLED": "false",
