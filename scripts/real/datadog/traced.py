@@ -6,7 +6,8 @@ import time
 def checkout() -> None:
     end = time.thread_time() + 0.1
     while time.thread_time() < end:
-        sum(range(10_000))
+        # The list gives the memory profiler something to sample.
+        sum(list(range(10_000)))
 
 
 with importlib.import_module("ddtrace.trace").tracer.trace("request") as span:
