@@ -61,6 +61,8 @@ pub(crate) struct Rows {
     pub(crate) locations: AppendVec<LocationRow>,
     pub(crate) stacks: AppendVec<StackNode>,
     pub(crate) function_nodes: AppendVec<FunctionNode>,
+    /// Whether any string names a frame after its address. Each sum of a query would otherwise search all strings for one.
+    pub(crate) has_addresses: bool,
 }
 
 impl Rows {
@@ -137,6 +139,10 @@ impl SymbolSource for SymbolTableSnapshot {
 
     fn name(&self, name: u32) -> &str {
         self.rows.string(name)
+    }
+
+    fn is_known_to_lack_addresses(&self) -> bool {
+        !self.rows.has_addresses
     }
 
     fn location_count(&self) -> Option<u32> {

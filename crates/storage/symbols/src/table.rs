@@ -9,6 +9,7 @@ mod fingerprint;
 
 use std::ops::Range;
 
+use flamelake_frame_names::position::is_address;
 use flamelake_pprof::frame::{Line, Mapping, ProfileFrame};
 use flamelake_pprof::{Interner, is_same_text, unsymbolised_frame_name};
 
@@ -251,6 +252,7 @@ impl Index {
     fn string(&mut self, rows: &mut Rows, text: &str) -> u32 {
         let hash = self.strings.hash(text);
         self.strings.find(hash, |id| is_same_text(rows.string(id), text)).unwrap_or_else(|| {
+            rows.has_addresses = rows.has_addresses || is_address(text);
             let span = rows.text.push(text);
             let id = rows.strings.push(span);
             self.strings.insert(hash, id);

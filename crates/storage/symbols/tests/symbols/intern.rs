@@ -216,3 +216,29 @@ fn an_inlined_location_unfolds_outermost_first() {
     assert_eq!(functions_of_source(&snapshot, stacks[3]), ["0x7", "0x7"], "but for a stack without functions");
     assert!(table.memory_bytes() > 500);
 }
+
+#[test]
+fn a_snapshot_knows_whether_a_frame_is_named_after_an_address() {
+    let frame_of = |function: Option<&str>| {
+        let mut strings = StringTable::default();
+        strings.push("");
+        let name = strings.push(function.unwrap_or_default());
+        let mut frame = empty_frame(strings);
+        frame.functions = vec![Function { name, ..Function::default() }];
+        frame.mappings = vec![Mapping::default()];
+        frame.lines = vec![Line { function: 0, line: 1 }];
+        frame.locations = vec![Location { address: 7, lines_end: function.is_some().into(), ..Location::default() }];
+        frame.stack_locations = vec![0];
+        frame.stack_ends = vec![1];
+        frame
+    };
+    // Formats of text have the address in the name of a function.
+    for function in [None, Some("shop!0x4f")] {
+        let mut table = SymbolTable::new();
+        let snapshots = [Some("main"), function, Some("price")].map(|function| {
+            table.intern_profile_symbols(&frame_of(function), &mut Vec::new());
+            table.snapshot()
+        });
+        assert_eq!(snapshots.map(|snapshot| snapshot.is_known_to_lack_addresses()), [true, false, false]);
+    }
+}

@@ -31,7 +31,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "telemetry" => &["config", "model", "runtime"],
         // The `storage` layer works without a running server.
         "object-storage" => &["config", "model", "runtime"],
-        "symbols" => &["call-tree", "pprof"],
+        "symbols" => &["call-tree", "frame-names", "pprof"],
         "stack-filtering" => &["call-tree", "frame-kinds", "frame-names", "query-model", "symbols"],
         "block" => &["call-tree", "frame-names", "model", "object-storage", "runtime", "symbols"],
         "journal" => &["config", "model", "object-storage", "runtime"],
