@@ -47,8 +47,8 @@ pub(super) struct AnonymousName {
     /// Comes first to make sorting fast, because names share long prefixes.
     family_hash: u64,
     family: String,
-    text: String,
     position: Position,
+    text: String,
     /// Whether the position is the number of a compiler.
     is_numbered: bool,
 }
