@@ -4,6 +4,7 @@
 //! symbols. It can also cache the samples that it has read. A damaged file causes an error that names the file, never a panic.
 
 mod file;
+mod downloads;
 mod read_counter;
 mod table_reader;
 mod windows;

@@ -374,6 +374,12 @@ impl Bucket {
         if self.inner.local { sum(ranges) } else { sum(&ranges::plan(ranges)) }
     }
 
+    /// Returns the ranges that [`get_immutable_ranges`](Self::get_immutable_ranges) transfers for the ascending and disjoint `ranges`. It
+    /// costs nothing more to request those. A folder and the local cache read no gaps.
+    pub fn list_transferred_ranges(&self, ranges: &[Range<u64>]) -> Vec<Range<u64>> {
+        if self.inner.local || self.inner.local_cache.is_some() { ranges.to_vec() } else { ranges::plan(ranges) }
+    }
+
     /// Reads byte ranges of an object like [`get_ranges`](Self::get_ranges), but through the local cache if there is one. The object must
     /// never be overwritten, and `object_bytes` is its size. The cache does not detect corrupt data, so the caller must verify the bytes.
     #[boxed]

@@ -10,11 +10,13 @@ use std::sync::{Arc, Weak};
 use bytes::buf::Reader;
 use bytes::{Buf, Bytes};
 use flamelake_object_storage::{Bucket, StorageError};
+use futures::future::try_join_all;
 use parking_lot::Mutex;
 use parquet::errors::ParquetError;
 use parquet::file::reader::{ChunkReader, Length};
 use tokio::sync::OnceCell;
 
+use super::downloads::{Download, DownloadPlan, Downloads};
 use super::{ReadCounter, ReadError};
 use crate::checksum::{align_to_chunks, verify};
 use crate::meta::{FileMeta, Ulid, WHOLE_FILE_BYTES_MAX};
@@ -34,6 +36,7 @@ pub(super) struct BlockFile {
     /// The bytes from `footer_start` to the end, if they are embedded in `block.json`.
     footer: Option<Bytes>,
     ahead: Mutex<Vec<Weak<Prefetch>>>,
+    downloads: Downloads,
 }
 
 /// Ranges of a file that are prefetched because a query will read them soon.
@@ -41,13 +44,14 @@ pub(super) struct BlockFile {
 pub(super) struct Prefetch {
     /// The prefetched byte ranges, sorted and disjoint. See [`merge`].
     ranges: Vec<Range<u64>>,
-    /// The first reader that needs the bytes fetches them. If it fails or is cancelled, the next reader does.
-    bytes: OnceCell<FetchedBytes>,
+    /// The first reader that needs the bytes fetches them. If it fails or is cancelled, the next reader does. Their download is held, so
+    /// that queries of other ranges can share it.
+    bytes: OnceCell<(FetchedBytes, Arc<Download>)>,
 }
 
 impl BlockFile {
     pub(super) fn new(bucket: Bucket, block: Ulid, folder: String, meta: FileMeta, footer: Option<Bytes>) -> Self {
-        Self { bucket, block, folder, meta, footer, ahead: Mutex::default() }
+        Self { bucket, block, folder, meta, footer, ahead: Mutex::default(), downloads: Downloads::default() }
     }
 
     /// Whether the file is small enough to be prefetched whole.
@@ -123,7 +127,8 @@ impl BlockFile {
     }
 
     async fn bytes_of(&self, ahead: &Prefetch) -> Result<FetchedBytes, ReadError> {
-        ahead.bytes.get_or_try_init(|| self.fetch_chunks(&ahead.ranges)).await.cloned()
+        let (bytes, _) = ahead.bytes.get_or_try_init(|| self.fetch_shared_chunks(&ahead.ranges)).await?;
+        Ok(bytes.clone())
     }
 
     /// Widens ranges to whole checksum chunks and merges them.
@@ -142,27 +147,61 @@ impl BlockFile {
     }
 
     async fn fetch_chunks(&self, wanted: &[Range<u64>]) -> Result<FetchedBytes, ReadError> {
-        let key = format!("{}{}", self.folder, self.meta.name);
-        match self.fetch_checked(&key, wanted).await {
-            // The copy in the local disk cache may be damaged while the block is intact. Evict it and try once more.
-            Err(ReadError::Damaged { .. }) if self.bucket.try_evict_from_disk_cache(&key, self.meta.bytes).await => {
-                self.fetch_checked(&key, wanted).await
-            }
-            fetched => fetched,
+        self.verify_or_fetch_again(wanted, self.download(wanted).await).await
+    }
+
+    /// Like [`Self::fetch_chunks`], but requests only the bytes that no other query is fetching.
+    async fn fetch_shared_chunks(&self, wanted: &[Range<u64>]) -> Result<(FetchedBytes, Arc<Download>), ReadError> {
+        let plan = self.downloads.plan(wanted, |missing| self.bucket.list_transferred_ranges(missing));
+        let parts = self.download_planned(&plan, wanted).await;
+        Ok((self.verify_or_fetch_again(wanted, parts).await?, plan.own))
+    }
+
+    async fn download_planned(&self, plan: &DownloadPlan, wanted: &[Range<u64>]) -> Result<Vec<Bytes>, ReadError> {
+        let mut fetches = Vec::new();
+        for download in plan.downloads() {
+            fetches.push(download.parts.get_or_try_init(|| self.download(&download.ranges)));
+        }
+        try_join_all(fetches).await?;
+        Ok(wanted.iter().map(|range| plan.extract(range)).collect())
+    }
+
+    /// Returns the bytes of each range. They are complete, but not verified.
+    async fn download(&self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, ReadError> {
+        if ranges.is_empty() {
+            return Ok(Vec::new());
+        }
+        let key = self.key();
+        let parts = match self.bucket.get_immutable_ranges(&key, self.meta.bytes, ranges).await {
+            Ok(parts) => parts,
+            Err(source) => return Err(self.classify_failure(&key, source).await),
+        };
+        match ranges.iter().zip(&parts).find(|(range, bytes)| bytes.len() as u64 != range.end - range.start) {
+            Some((range, _)) => Err(self.damaged(format!("the file is truncated: bytes {range:?} are incomplete"))),
+            None => Ok(parts),
         }
     }
 
-    async fn fetch_checked(&self, key: &str, wanted: &[Range<u64>]) -> Result<FetchedBytes, ReadError> {
+    async fn verify_or_fetch_again(
+        &self,
+        wanted: &[Range<u64>],
+        parts: Result<Vec<Bytes>, ReadError>,
+    ) -> Result<FetchedBytes, ReadError> {
+        match parts.and_then(|parts| self.verify(wanted, parts)) {
+            // The copy in the local disk cache may be damaged while the block is intact. Evict it and try once more.
+            Err(ReadError::Damaged { .. })
+                if self.bucket.try_evict_from_disk_cache(&self.key(), self.meta.bytes).await =>
+            {
+                self.verify(wanted, self.download(wanted).await?)
+            }
+            verified => verified,
+        }
+    }
+
+    fn verify(&self, wanted: &[Range<u64>], parts: Vec<Bytes>) -> Result<FetchedBytes, ReadError> {
         let chunk = self.meta.checksum_chunk_bytes;
-        let parts = match self.bucket.get_immutable_ranges(key, self.meta.bytes, wanted).await {
-            Ok(parts) => parts,
-            Err(source) => return Err(self.classify_failure(key, source).await),
-        };
         let mut segments = Vec::with_capacity(parts.len());
         for (range, bytes) in wanted.iter().zip(parts) {
-            if bytes.len() as u64 != range.end - range.start {
-                return Err(self.damaged(format!("the file is truncated: bytes {range:?} are incomplete")));
-            }
             verify(&bytes, range.start, chunk, &self.meta.crc32c).map_err(|at| {
                 self.damaged(format!("checksum differs in bytes {} to {}", at * chunk, (at + 1) * chunk))
             })?;
@@ -170,6 +209,10 @@ impl BlockFile {
             segments.push((range.start, bytes));
         }
         Ok(FetchedBytes::new(segments, self.meta.bytes))
+    }
+
+    fn key(&self) -> String {
+        format!("{}{}", self.folder, self.meta.name)
     }
 
     pub(super) fn damaged(&self, reason: String) -> ReadError {
@@ -260,5 +303,51 @@ impl ChunkReader for FetchedBytes {
             return Err(ParquetError::External(Box::new(io::Error::from(io::ErrorKind::UnexpectedEof))));
         }
         Ok(rest.slice(..length))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::checksum::{CHUNK_BYTES, chunk_checksums};
+
+    const KEY: &str = "block/samples.parquet";
+
+    fn chunk(number: u64) -> Range<u64> {
+        number * CHUNK_BYTES..(number + 1) * CHUNK_BYTES
+    }
+
+    /// Stores a file that is too large to be fetched whole. Each byte is the number of its chunk, and chunk 3 is damaged.
+    async fn store_file(bucket: &Bucket) -> BlockFile {
+        let mut content: Vec<u8> = (0..64).flat_map(|number| [number; CHUNK_BYTES as usize]).collect();
+        let bytes = content.len() as u64;
+        let meta = FileMeta {
+            name: "samples.parquet".to_owned(),
+            bytes,
+            rows: 1,
+            footer_start: bytes,
+            checksum_chunk_bytes: CHUNK_BYTES,
+            crc32c: chunk_checksums(&content, CHUNK_BYTES),
+        };
+        content[chunk(3).start as usize] ^= 1;
+        bucket.put(KEY, content.into()).await.unwrap();
+        BlockFile::new(bucket.clone(), Ulid::nil(), "block/".to_owned(), meta, None)
+    }
+
+    #[tokio::test]
+    async fn the_gaps_of_one_query_serve_another_and_their_damage_fails_only_its_reader() {
+        let bucket = Bucket::in_memory();
+        let file = store_file(&bucket).await;
+        let first = file.fetch_ahead([chunk(0), chunk(4)]).await.unwrap();
+        let damage = file.fetch_ahead([chunk(3)]).await.unwrap_err();
+        assert!(damage.to_string().contains("checksum differs"), "{damage}");
+
+        bucket.delete(KEY).await.unwrap();
+        let second = file.fetch_ahead([chunk(1)]).await.unwrap();
+        drop(first);
+        let read = file.fetch([chunk(1)]).await.unwrap().from(chunk(1).start).unwrap();
+        assert_eq!(read, [1; CHUNK_BYTES as usize][..]);
+        assert!(file.fetch_ahead([chunk(2)]).await.is_err(), "the second query holds only its own bytes");
+        drop(second);
     }
 }
