@@ -114,9 +114,12 @@ impl<'a> StackClasses<'a> {
         for profile in batch.profiles.iter().filter(|profile| rows.accepts_profile(profile)) {
             stats.profiles += 1;
             stats.samples += u64::from(profile.samples_end.saturating_sub(profile.samples_start));
-            rows.for_each_sample(batch, profile, |stack, value| {
-                in_range &= value <= 0 || self.add_sample(stack, value)
-            });
+            match rows.unfiltered_samples(batch, profile) {
+                Some((stacks, values)) => in_range &= self.add_samples(stacks, values),
+                None => rows.for_each_sample(batch, profile, |stack, value| {
+                    in_range &= self.add_samples(&[stack], &[value]);
+                }),
+            }
         }
         for class in self.summed.drain(..) {
             let value = std::mem::take(&mut self.sums[class as usize]);
@@ -128,19 +131,30 @@ impl<'a> StackClasses<'a> {
         in_range
     }
 
+    /// Neighbouring stacks mostly have the same class. Their sum stays in a register, which is several times faster than a store for each.
+    fn add_samples(&mut self, stacks: &[u32], values: &[i64]) -> bool {
+        let mut class = DROPPED;
+        let mut sum = 0_i64;
+        for (&stack, &value) in stacks.iter().zip(values) {
+            let Some(&known) = self.of_stack.get(stack as usize) else { return false };
+            if known != class {
+                self.add_to_class(class, sum);
+                class = if known == UNKNOWN { self.classify_stack(stack) } else { known };
+                sum = 0;
+            }
+            sum = sum.wrapping_add(value.max(0));
+        }
+        self.add_to_class(class, sum);
+        true
+    }
+
     #[inline(always)]
-    fn add_sample(&mut self, stack: u32, value: i64) -> bool {
-        let class = match self.of_stack.get(stack as usize) {
-            None => return false,
-            Some(&UNKNOWN) => self.classify_stack(stack),
-            Some(&class) => class,
-        };
+    fn add_to_class(&mut self, class: u32, value: i64) {
         let sum = &mut self.sums[class as usize];
-        if *sum == 0 {
+        if *sum == 0 && value != 0 {
             self.summed.push(class);
         }
         *sum = sum.wrapping_add(value);
-        true
     }
 
     #[inline(never)]
