@@ -66,6 +66,8 @@ pub(crate) struct FindingsDocument {
     /// Says by how much the check for incidents is behind. It is not stored.
     #[serde(skip)]
     pub(crate) delay: Option<QueryResultCaveat>,
+    /// Stored as a field of [`VersionedDocument`](super::stored_form::VersionedDocument).
+    #[serde(skip)]
     pub(crate) releases: Vec<StoredRelease>,
     /// The ids of the most recent requests to delete profiles that have been applied to this document. Applying a request drops the
     /// findings and releases that may be derived from its profiles.
@@ -143,6 +145,16 @@ pub(crate) fn service_key(service: &str) -> String {
 impl FindingsDocument {
     pub(crate) fn find(&self, id: &str) -> Option<&StoredFinding> {
         self.findings.iter().find(|stored| stored.finding.id == id)
+    }
+
+    /// Returns the start of each service's earliest release.
+    pub(crate) fn find_first_release_times(&self) -> BTreeMap<&str, i64> {
+        let mut first_ms = BTreeMap::new();
+        for StoredRelease { release, .. } in &self.releases {
+            let earliest_ms = first_ms.entry(release.service.as_str()).or_insert(release.since_ms);
+            *earliest_ms = release.since_ms.min(*earliest_ms);
+        }
+        first_ms
     }
 
     pub(crate) fn find_mut(&mut self, id: &str) -> Option<&mut StoredFinding> {

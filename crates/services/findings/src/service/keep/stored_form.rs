@@ -9,7 +9,7 @@ use flamelake_detection::finding::{
 use flamelake_model::{MINUTE_MS, is_gauge_profile_type};
 use serde::{Deserialize, Serialize};
 
-use super::document::FindingsDocument;
+use super::document::{FindingsDocument, StoredRelease};
 use super::key::set_key;
 use super::life::{EVERY_RECEIVER, FLAPPING_MS, NotificationLogEntry, StoredFinding};
 use super::silence::Silence;
@@ -21,6 +21,8 @@ use super::size::Size;
 pub(super) struct VersionedDocument {
     #[serde(flatten)]
     document: FindingsDocument,
+    /// A fleet has thousands. As a part of the flattened `document`, they would be copied into a buffer before they are parsed.
+    releases: Vec<StoredRelease>,
     /// The findings of the slower check.
     findings: Vec<VersionedFinding>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -42,7 +44,8 @@ struct VersionedFinding {
 
 impl FindingsDocument {
     pub(super) fn from_stored(versioned: VersionedDocument, now_ms: i64) -> Self {
-        let VersionedDocument { mut document, findings, incidents, dismissals } = versioned;
+        let VersionedDocument { mut document, releases, findings, incidents, dismissals } = versioned;
+        document.releases = releases;
         for (service, dismissal) in dismissals {
             document.silences.entry(service).or_default().push(Silence { dismissal, target: None });
         }
@@ -100,7 +103,8 @@ impl FindingsDocument {
             dismissals.extend(whole.map(|silence| (service.clone(), silence.dismissal)));
         }
         self.silences.retain(|_, silences| !silences.is_empty());
-        VersionedDocument { document: self, findings, incidents, dismissals }
+        let releases = std::mem::take(&mut self.releases);
+        VersionedDocument { document: self, releases, findings, incidents, dismissals }
     }
 }
 

@@ -215,11 +215,8 @@ impl FindingsService {
         let since_ms = self.now_ms() - WEEK_MS;
         // The first version of a service that the periodic checks see does not count as a release, because it has no predecessor to compare
         // with.
-        let is_first = |release: &Release| {
-            let mut others = document.releases.iter().map(|stored| &stored.release);
-            release.verdict == ReleaseVerdict::NotJudged
-                && !others.any(|it| it.service == release.service && it.since_ms < release.since_ms)
-        };
+        let first_ms = document.find_first_release_times();
+        let is_first = |release: &Release| first_ms.get(release.service.as_str()) == Some(&release.since_ms);
         let recent = || document.releases.iter().map(|stored| &stored.release).filter(|it| it.since_ms >= since_ms);
         let pending = || recent().filter(|release| release.verdict == ReleaseVerdict::Pending);
         // A release can start in several environments at different times. Its verdict has to wait until the release has run long enough in
@@ -272,12 +269,12 @@ impl FindingsService {
             service.is_none_or(|name| name == it.service) && version.is_none_or(|name| name == it.version)
         };
         let matching = || document.releases.iter().map(|stored| &stored.release).filter(matches);
+        let first_ms = document.find_first_release_times();
         let with_finding = |release: &Release| {
             let id = finding_id(FindingKind::Regression, &release.service, &release.version);
-            let is_earlier = |other: &Release| other.service == release.service && other.since_ms < release.since_ms;
             let is_first_version = release.verdict == ReleaseVerdict::NotJudged
                 && release.previous_version.is_empty()
-                && !document.releases.iter().any(|stored| is_earlier(&stored.release));
+                && first_ms.get(release.service.as_str()) == Some(&release.since_ms);
             let finding = document.find(&id).map(|stored| stored.finding.clone());
             Release { finding, is_first_version, ..release.clone() }
         };
