@@ -19,7 +19,7 @@ use crate::encode::{encode_blocks, log_ranges};
 use crate::error::IngesterError;
 use crate::head::generation::Generation;
 use crate::head::{FlushRetry, TenantHead};
-use crate::retention::answers_for_blocks;
+use crate::retention::{answers_for_blocks, drop_expired};
 use crate::shared::IngesterState;
 
 /// Maximum number of attempts when a commit conflicts with other commits. After that, the flush fails and is retried later.
@@ -28,6 +28,8 @@ const COMMIT_ATTEMPTS_MAX: u32 = 5;
 /// Flushes one tenant. Returns once all rows that it had in memory at the time of the call are in a committed block.
 pub(crate) async fn flush_tenant(shared: &Arc<IngesterState>, tenant: &Arc<TenantHead>) -> Result<(), IngesterError> {
     let _one_at_a_time = tenant.flush.lock().await;
+    // The rows in memory decide which symbol tables are replaced, and that must not depend on when the timer last ran.
+    drop_expired(shared, tenant, shared.clock.monotonic());
     // Collect the tracing spans of pushes first, and select the rows to flush afterwards. This order guarantees that the flush includes the
     // rows of every collected span.
     let traces = tenant.traces.take();

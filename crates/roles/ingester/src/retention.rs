@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::config::IngesterConfig;
 use crate::error::IngesterError;
+use crate::head::TenantHead;
 use crate::head::memory::Reservation;
 use crate::shared::IngesterState;
 
@@ -23,20 +24,24 @@ pub(crate) fn drop_retained(shared: &IngesterState) {
         return drop_all_retained(shared);
     }
     let now = shared.clock.monotonic();
-    let retain = shared.config.retain_after_commit;
     // Keep unused symbols for two flush intervals. Appending a profile takes about twice as much work if the symbol table is empty.
     let idle = shared.config.flush_interval * 2;
     for tenant in shared.head.tenants() {
         if let Some(cutoff) = now.checked_sub(OLDER_PLANS_GRACE) {
             tenant.refuse_older_plans(cutoff);
         }
-        if let Some(cutoff) = now.checked_sub(retain) {
-            tenant.drop_retained(&shared.head.memory, cutoff);
-        }
+        drop_expired(shared, &tenant, now);
         tenant.drop_idle_symbols(now.saturating_sub(idle));
     }
     if shared.head.memory.retained_bytes() > 0 && shared.head.memory.excess_bytes() > 0 {
         drop_oldest_retained(shared, now);
+    }
+}
+
+/// Frees the committed rows of one tenant whose time has passed.
+pub(crate) fn drop_expired(shared: &IngesterState, tenant: &TenantHead, now: Duration) {
+    if let Some(cutoff) = now.checked_sub(shared.config.retain_after_commit) {
+        tenant.drop_retained(&shared.head.memory, cutoff);
     }
 }
 
