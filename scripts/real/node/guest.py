@@ -20,6 +20,7 @@ MODULES = ["virtio_ring", "virtio", "virtio_pci_modern_dev", "virtio_pci_legacy_
 COMMANDS = ["bash", "grep", "sha256sum", "sleep", "sort", "node"]
 # The profiler knows the internals of Debian's Python.
 PYTHON, PYTHON_LIBRARY = pathlib.Path("/usr/bin/python3.11"), pathlib.Path("/usr/lib/python3.11")
+LOADER = pathlib.Path("/lib64/ld-linux-x86-64.so.2")
 JDK = pathlib.Path("/usr/lib/jvm/java-17-openjdk-amd64")
 JDK_FILES = ["bin/java", "release", "conf/logging.properties", "conf/net.properties", "conf/security/java.security", "lib/jvm.cfg", "lib/modules", "lib/tzdb.dat",
              "lib/server/classes.jsa", "lib/server/libjvm.so", *(f"lib/lib{name}.so" for name in ("extnet", "java", "jimage", "jli", "jsvml", "net", "nio", "zip"))]
@@ -74,7 +75,9 @@ def list_system_files() -> Files:
     files[str(PYTHON)] = PYTHON
     # Java and the program in C++ need no other libraries than these.
     libraries = subprocess.check_output(["ldd", *map(str, files.values())], text=True)
-    files |= {path: pathlib.Path(path) for path in re.findall(r"(/\S+) \(0x", libraries)}
+    # The guest lacks this machine's list of library folders, but the loader always searches /usr/lib.
+    files |= {f"/usr/lib/{name}": pathlib.Path(path) for name, path in re.findall(r"(\S+) => (/\S+)", libraries)}
+    files[str(LOADER)] = LOADER
     files |= {str(path): path for path in PYTHON_LIBRARY.rglob("*") if path.is_file() and path.suffix in (".py", ".pyc", ".so")}
     files |= {f"/jdk/{name}": JDK / name for name in JDK_FILES}
     files |= {f"/modules/{at}-{name}.ko": next(PACKAGES.rglob(f"{name}.ko")) for at, name in enumerate(MODULES)}
