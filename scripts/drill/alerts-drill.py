@@ -37,9 +37,9 @@ import runbooks
 from cluster import TOOLS, Cluster
 
 FACTOR, FACTOR_OF_HOURS = 20, 240
-# Other speed-up factors for some alerts. Queries that take 30 s finish too rarely for a window that is 20 times shorter, and the check
+# Other speed-up factors for some alerts. Slow pushes and queries finish too rarely for a window that is 20 times shorter, and the check
 # for incidents runs only once a minute. A window of six hours needs the larger factor, or the alert would not resolve in time.
-FACTORS = {"FlamelakeQuerySlow": 5, "FlamelakeChecksLate": 5, "FlamelakeHistoryShortened": FACTOR_OF_HOURS}
+FACTORS = {"FlamelakePushSlow": 10, "FlamelakeQuerySlow": 5, "FlamelakeChecksLate": 5, "FlamelakeHistoryShortened": FACTOR_OF_HOURS}
 SECONDS = {"s": 1, "m": 60, "h": 3600}
 # Seconds to wait for an alert to fire, and for the cluster to recover. They are generous, because the machine may be busy.
 PATIENCE, PATIENCE_TO_RECOVER = 420, 300
