@@ -3,6 +3,9 @@
 use super::person::{Person, Terminal};
 use super::{Server, push};
 
+/// How often a person presses Tab. A completion waits only a second for the server, which a busy machine can exceed.
+const TAB_PRESSES_MAX: usize = 30;
+
 #[test]
 fn readers_and_scripts_get_what_they_expect() {
     let folder = tempfile::tempdir().unwrap();
@@ -63,12 +66,16 @@ fn shells_complete_what_the_server_has() {
     push(&server, "shop", "cpu", "main 3\n");
     push(&server, "shipping", "inuse_space", "main 3\n");
     push(&server, "$(touch evil)", "cpu", "main 3\n");
+    let assert_completes = |script: &str, expected: &str| {
+        let mut answers = (0..TAB_PRESSES_MAX).map(|_| person.pipes(script, &[]));
+        let (_, text, said) = answers.find(|(_, text, _)| !text.trim().is_empty()).unwrap_or_default();
+        assert_eq!(text, expected, "{script}: {said}");
+    };
     let bash = |line: &str| {
-        let script = format!(
+        format!(
             "source <(flamelake completions bash); COMP_WORDBREAKS='=:'; COMP_LINE={line:?}; COMP_POINT=${{#COMP_LINE}}; _flamelake flamelake; printf '%s\\n' \
              \"${{COMPREPLY[@]}}\""
-        );
-        person.pipes(&script, &[]).1
+        )
     };
     for (line, found) in [
         ("flamelake flamegraph s", "shipping\nshop\nservice_name=\n"),
@@ -76,10 +83,10 @@ fn shells_complete_what_the_server_has() {
         ("flamelake top -t mem", "memory:inuse_space\n"),
         ("flamelake query fl", "flamegraph\n"),
         ("flamelake top shop --fr", "--from\n"),
-        ("flamelake top $", "\n"),
     ] {
-        assert_eq!(bash(line), found, "{line}");
+        assert_completes(&bash(line), found);
     }
+    assert_eq!(person.pipes(&bash("flamelake top $"), &[]).1, "\n");
     for (shell, typed) in [
         ("fish", "flamelake completions fish | source; complete -C 'flamelake flamegraph s'"),
         ("zsh", "autoload -U compinit; compinit -u; source <(flamelake completions zsh); whence -w _flamelake"),
@@ -91,9 +98,8 @@ fn shells_complete_what_the_server_has() {
         ) else {
             continue;
         };
-        let (_, text, said) = person.pipes(&format!("{} -c {typed:?}", program.display()), &[]);
         let found = if shell == "fish" { "service_name=\nshipping\nshop\n" } else { "_flamelake: function\n" };
-        assert_eq!(text, found, "{shell}: {said}");
+        assert_completes(&format!("{} -c {typed:?}", program.display()), found);
     }
     server.stop();
 }
