@@ -10,10 +10,10 @@ gateway:
   resources: {requests: {cpu: "1", memory: 256Mi}, limits: {memory: 1Gi}}
 flamelake:
   components:
-    # At this rate, distributors and ingesters each need 1 core for 700 profiles per second.
-    distributor: {replicaCount: 6, resources: {requests: {cpu: "2", memory: 1Gi}, limits: {memory: 4Gi}}}
+    # Distributors and ingesters each need 1 core for 400 profiles per second.
+    distributor: {replicaCount: 6, resources: {requests: {cpu: 3500m, memory: 1Gi}, limits: {memory: 4Gi}}}
     # Five ingesters have the 26 GB that the rows and symbols need. The memory request is equal to the limit.
-    ingester: {replicaCount: 6, resources: {requests: {cpu: "2"}, limits: {memory: 6Gi}}}
+    ingester: {replicaCount: 6, resources: {requests: {cpu: 3500m}, limits: {memory: 6Gi}}}
     # 35 MB for each service.
     store-gateway: {replicaCount: 3, resources: {requests: {cpu: "2", memory: 16Gi}, limits: {memory: 16Gi}}}
     querier: {replicaCount: 3, resources: {requests: {cpu: "2", memory: 4Gi}, limits: {memory: 8Gi}}}
