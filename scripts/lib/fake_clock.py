@@ -20,8 +20,16 @@ class FakeClock:
 
     def set(self, second: float) -> None:
         """Lets the clock run on from a Unix time."""
+        self._write(f"{second - time.time():+.3f}")
+
+    def stop_at(self, second: int) -> None:
+        """Lets the clock stand at a Unix time."""
+        self._write(str(second))
+
+    def _write(self, setting: str) -> None:
+        """libfaketime reads a number with a sign as an offset, and one without as a time that stands still."""
         draft = self.file.with_suffix(".new")
-        draft.write_text(f"{second - time.time():+.3f}\n")
+        draft.write_text(setting + "\n")
         os.replace(draft, self.file)
 
     def to_wrapper(self) -> list[str]:
@@ -30,13 +38,14 @@ class FakeClock:
         if not library:
             sys.exit("libfaketime is not installed: run scripts/lib/install-tools.sh test")
         return ["env", f"LD_PRELOAD={library}", f"FAKETIME_TIMESTAMP_FILE={self.file}", "FAKETIME_NO_CACHE=1", "FAKETIME_DONT_FAKE_MONOTONIC=1",
-                "NO_FAKE_STAT=1"]
+                "FAKETIME_FMT=%s", "NO_FAKE_STAT=1"]
 
     def judge_minute(self, end: int, urls: list[str]) -> None:
-        """Moves on to just after the minute that ends at `end`, and waits until the servers have checked it for incidents."""
+        """Moves on to just after the minute that ends at `end`, and waits until the servers have checked it for incidents.
+
+        The clock then stands. On a busy machine, it would otherwise run into later minutes while the test looks at this one."""
+        self.stop_at(end + SETTLE_SECONDS + 1)
         for _ in exercised.attempts():
-            # On a busy machine, the clock would otherwise run into the next minute.
-            self.set(end + SETTLE_SECONDS + 1)
             if all(read_judged_second(url) == end for url in urls):
                 return
         sys.exit(f"the minute before {end} was not checked for incidents")
