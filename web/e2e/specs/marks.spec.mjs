@@ -153,8 +153,9 @@ test('the chart of a kind in trouble is large and has an axis', async ({ open })
   await expectAccessible(page, 'a kind in trouble');
 });
 
-test('the link in an alert of the team says what is known of its service', async ({ open }) => {
-  const page = await open('alert=alertname=Slow%3Cb%3E,pod=large-1,');
+test('the link in an alert of the team says what is known of its service', async ({ open, server }) => {
+  // Without a time, the server looks at its own present, in which the service has fallen silent.
+  const page = await open(`since=${server.seededAt - 5 * MINUTE}&alert=alertname=Slow%3Cb%3E,pod=large-1,`);
   await expect(page.locator('.notice').filter({ hasText: 'Your alert' })).toContainText('Slow<b> is about large');
   await page.getByRole('button', { name: 'Open the service' }).click();
   await expect.poll(() => state(page).get('service')).toBe('large');
