@@ -65,7 +65,8 @@ fn shells_complete_what_the_server_has() {
     let Some(person) = Person::new("shells_complete_what_the_server_has", folder.path(), &server.url) else { return };
     push(&server, "shop", "cpu", "main 3\n");
     push(&server, "shipping", "inuse_space", "main 3\n");
-    push(&server, "$(touch evil)", "cpu", "main 3\n");
+    // A shell would run this name, so it must not be offered.
+    push(&server, "s$(touch evil)", "cpu", "main 3\n");
     let assert_completes = |script: &str, expected: &str| {
         let mut answers = (0..TAB_PRESSES_MAX).map(|_| person.pipes(script, &[]));
         let (_, text, said) = answers.find(|(_, text, _)| !text.trim().is_empty()).unwrap_or_default();
@@ -86,7 +87,6 @@ fn shells_complete_what_the_server_has() {
     ] {
         assert_completes(&bash(line), found);
     }
-    assert_eq!(person.pipes(&bash("flamelake top $"), &[]).1, "\n");
     for (shell, typed) in [
         ("fish", "flamelake completions fish | source; complete -C 'flamelake flamegraph s'"),
         ("zsh", "autoload -U compinit; compinit -u; source <(flamelake completions zsh); whence -w _flamelake"),
