@@ -167,7 +167,8 @@ def measure(installation: Installation, options: argparse.Namespace, overrides: 
 
     findings = json.loads(ask(querier, "findings?limit=1000"))["findings"]
     incidents = [finding for finding in findings if finding["kind"] in ("incident", "restarts")]
-    found = [finding for finding in incidents if faulty.get(finding["service"]) == finding["function"]]
+    # A finding gives the function with its package.
+    found = [it for it in incidents if it["service"] in faulty and it["function"].endswith(faulty[it["service"]])]
     rows: list[tuple[str, str | float]] = [
         ("reports in real time, and refused", f"{answers.total()}, {answers.total() - answers['']}"), ("millicores", millicores), ("peak memory, MB", peak_mb),
         ("incidents that name the fault, and others", f"{len(found)}, {len(incidents) - len(found)}"),
