@@ -38,6 +38,26 @@ test('a dismissed finding does not return to the overview as a rise', async ({ o
   await expect(standingOut(page).locator('.finding')).toHaveText([/^Incident.*dismissed until it is overUndo$/]);
 });
 
+test('a dismissed incident is not shown as open while the dismissed findings load', async ({ open, server }) => {
+  const [incident] = (await list(server, 'service=mail')).findings;
+  await post(server, `dismiss?id=${incident.id}`);
+  const page = await open(null);
+  // The server computes this incident too if the page's range is not that of the background job.
+  await page.route('**/api/v1/overview/marks*', async (route) => {
+    const json = await (await route.fetch()).json();
+    await route.fulfill({ json: { ...json, findings: [{ ...incident, id: '' }] } });
+  });
+  const request = Promise.withResolvers();
+  await page.route(/\/findings\?state=dismissed/, request.resolve, { times: 1 });
+  await page.goto('/');
+  const held = await request.promise;
+  await expect(page.locator('.finding').first()).toBeVisible();
+  expect(await rowOfMail(page).count()).toBe(0);
+  await held.continue();
+  await settled(page, '.finding');
+  await expect(rowOfMail(page)).toHaveCount(0);
+});
+
 test('the history has a tick for a rollback, and none for a release that stayed', async ({ open }) => {
   const page = await open('findings=all&from=now-8h');
   const rollbacks = page.getByRole('img', { name: /^Rollback/ });

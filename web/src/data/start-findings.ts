@@ -1,7 +1,7 @@
 // Loads the findings of the start page. Most are stored. For a range that the background job does not cover, such as
 // one in the past, the server also computes incidents on demand and returns them with the marks.
 
-import { useMemo } from 'react';
+import { useMemo, useRef } from 'react';
 import { isCoveredBy } from './dismissals';
 import { findingsOf, harmOf, type Finding } from './findings';
 import { marksOf } from './overview';
@@ -33,6 +33,7 @@ function problemsOf(title: string, { error, code, cancelled, retry }: QueryState
 }
 
 const hasFailed = ({ error, cancelled }: QueryState<unknown>) => error !== null || cancelled;
+const hasEnded = (query: QueryState<unknown>) => query.data !== undefined || hasFailed(query);
 const isWaiting = (query: QueryState<unknown>) => query.stale && !hasFailed(query);
 
 /** With a `range` of null, it loads nothing. */
@@ -52,13 +53,19 @@ export function useStartFindings({ tenant, findings: which }: State, range: Inst
   const dismissed = useQuery('the findings', needsDismissed ? `dismissed|${tenant}` : null, (signal) =>
     findingsOf('dismissed', null, { tenant, signal }),
   );
-  const { all, total } = useMemo(() => {
+  const unknown = useMemo(() => {
     const isHeard = (finding: Finding) => !list?.dismissals?.some((dismissal) => isCoveredBy(finding, dismissal));
     const known = [...(list?.findings ?? []), ...(dismissed.data?.findings ?? [])];
-    const computed = withoutStored(markList?.findings ?? [], known).filter(isHeard);
+    return withoutStored(markList?.findings ?? [], known).filter(isHeard);
+  }, [list, markList, dismissed.data]);
+  // While one of the two lists loads, a stored incident can be in neither, and would be shown as a computed one.
+  const shown = useRef<Finding[]>([]);
+  if (![stored, dismissed].some(isWaiting)) shown.current = unknown;
+  const computed = shown.current;
+  const { all, total } = useMemo(() => {
     const all = [...computed, ...(list?.findings ?? [])].sort((a, b) => Number(!harmOf(a)) - Number(!harmOf(b)));
     return { all, total: computed.length + (list?.total ?? 0) };
-  }, [list, markList, dismissed.data]);
+  }, [list, computed]);
   return {
     /** Harm, then the computed incidents, and then the stored findings. */
     all,
@@ -68,8 +75,8 @@ export function useStartFindings({ tenant, findings: which }: State, range: Inst
     markList,
     /** Whether the answer for the present address is still to come. */
     isStale: [stored, marks, dismissed].some(isWaiting),
-    /** Whether both queries have ended at least once. */
-    isAnswered: [stored, marks].every((query) => query.data !== undefined || hasFailed(query)),
+    /** Whether all queries have ended at least once. */
+    isAnswered: hasEnded(stored) && hasEnded(marks) && (!needsDismissed || hasEnded(dismissed)),
     problems: [
       ...problemsOf('The findings could not be loaded', stored),
       ...problemsOf('The incidents could not be loaded', marks),

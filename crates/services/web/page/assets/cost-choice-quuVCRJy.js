@@ -1,1 +1,0 @@
-import{Ln as e,Yt as t}from"./index-SdviL_wB.js";import{C as n}from"./all-Bg3-WNE1.js";var r=n();function i(){let{state:n,update:i}=e();return r.jsx(t,{label:`Value`,value:n.by,options:[{value:`self`,text:`Self`,title:`In the function itself`},{value:`total`,text:`Total`,title:`Including the functions that it calls`}],choose:e=>i({by:e},`replace`)})}export{i as t};

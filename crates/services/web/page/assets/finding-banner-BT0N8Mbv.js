@@ -1,1 +1,0 @@
-import{o as e}from"./finding-page-Bg_FEj7Q.js";import{h as t}from"./index-SdviL_wB.js";import{C as n}from"./all-Bg3-WNE1.js";var r=n();function i(){let n=e().data?.finding;return n?r.jsx(`section`,{className:`card finding-banner`,"aria-label":`Finding`,children:r.jsx(`ul`,{className:`finding-list`,children:r.jsx(t,{finding:n})})}):null}export{i as FindingBanner};
