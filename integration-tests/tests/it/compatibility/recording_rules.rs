@@ -251,16 +251,14 @@ async fn kill_queriers_in_turn(cluster: &mut Cluster) -> anyhow::Result<()> {
 async fn each_window_has_one_value_whichever_querier_is_killed() -> anyhow::Result<()> {
     const WHO: &str = "each_window_has_one_value_whichever_querier_is_killed";
     let Some(prometheus) = Prometheus::start(WHO).await? else { return Ok(()) };
-    let processes = [
-        ("ingester-0", "ingester"),
-        ("gateway-0", "store-gateway"),
-        ("distributor-0", "distributor"),
-        ("querier-0", "querier"),
-        ("querier-1", "querier"),
-    ];
-    // With a short lease, the other querier takes over for several windows before the killed one is back.
-    let options = options(&prometheus).flags(["recording-rules.delay=4s", "ring.lease-ttl=2s"]);
+    let processes = [("ingester-0", "ingester"), ("gateway-0", "store-gateway"), ("distributor-0", "distributor")];
+    let options = options(&prometheus).flags(["recording-rules.delay=4s"]);
     let Some(mut cluster) = Cluster::start(WHO, options, &processes).await? else { return Ok(()) };
+    // With a short lease, the other querier takes over for several windows before the killed one is back. The ingester
+    // keeps the usual one, because it could lose a short one on a busy machine and then refuse pushes.
+    for name in ["querier-0", "querier-1"] {
+        cluster.add_with_flags(name, "querier", &["ring.lease-ttl=2s"]).await?;
+    }
     for tenant in TENANTS {
         let client = cluster.server("querier-0").tenant(tenant);
         create(&client, &rule("ruled_pods", &["{service_name=\"ruled\"}"], &["k8s.pod"])).await?;
