@@ -68,8 +68,13 @@ done
 # Waits for the server that was last started in the background, and fails if it has ended.
 READY = "until command curl -sf http://127.0.0.1:{port}/ready >/dev/null; do kill -0 $! || {{ cat ./*.log; exit 1; }}; sleep 0.2; done\n"
 OUTPUT = re.compile(r"^```text,output\n(.*?)^```", re.S | re.M)
-# What differs between two runs: times, the ids of findings, and the chart of one profile, which can fall into one step or two.
-VARYING = re.compile(r"(?:\d{4}-\d\d-\d\d )?\d\d:\d\d(?::\d\d)?|\b[0-9a-f]{16}\b|\n +[▁-█]{1,2}(?=\n)|\s+")
+# What differs between two runs.
+VARYING = re.compile(r"""
+    (?:\d{4}-\d\d-\d\d[ ])? \d\d:\d\d (?::\d\d)?  # a time
+    | \b[0-9a-f]{16}\b                           # the id of a finding
+    | (?<=[ ]█) █ (?=\n)                         # the second bar of a profile that falls into two steps of a chart
+    | \s+                                        # the spaces that place a profile in a chart
+""", re.VERBOSE)
 PAGE_SECONDS_MAX = 4 * exercised.PATIENCE_SECONDS
 
 
