@@ -16,8 +16,8 @@ from resource_metrics import served_resource_metrics
 import exercised
 
 FEWEST, MOST = 2, 5
-# The ledger alone keeps two ingesters far below the target of 60 %.
-RESOURCES = {"requests": {"cpu": "30m"}}
+# The target is 60 % of this. Two ingesters must stay below it with the ledger alone, also on slow cores, and five must exceed it under heavy load.
+RESOURCES = {"requests": {"cpu": "60m"}}
 AUTOSCALING = {"enabled": True, "minReplicas": FEWEST, "maxReplicas": MOST, "behavior": {
     "scaleUp": {"stabilizationWindowSeconds": 0, "policies": [{"type": "Percent", "value": 100, "periodSeconds": 15}]},
     "scaleDown": {"stabilizationWindowSeconds": 45, "policies": [{"type": "Pods", "value": 1, "periodSeconds": 20}]}}}
