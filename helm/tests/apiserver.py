@@ -105,7 +105,9 @@ def foreign_kinds(server):
             # The names of its API group are protected.
             definition["metadata"]["annotations"] = {"api-approved.kubernetes.io": "unapproved, for a test"}
         server.run("kubectl", "apply", "-f", "-", stdin=json.dumps(definition))
-        server.run("kubectl", "wait", "--for=condition=Established", f"crd/{plural}.{group}", f"--timeout={exercised.PATIENCE_SECONDS}s")
+        # Until its names are accepted, a definition has no list of conditions, and kubectl fails instead of waiting for one.
+        for state in (f"jsonpath={{.status.acceptedNames.kind}}={kind}", "condition=Established"):
+            server.run("kubectl", "wait", f"--for={state}", f"crd/{plural}.{group}", f"--timeout={exercised.PATIENCE_SECONDS}s")
 
 
 def values_file(folder, name, values):

@@ -75,9 +75,12 @@ def selects(entry: Object, pod: Object) -> bool:
 @contextlib.contextmanager
 def issued_certificates(release: Release) -> Iterator[None]:
     """Installs cert-manager's own definitions, against which Kubernetes checks the chart's objects, and creates the Secret of each Certificate."""
-    files = [f"--filename={os.environ['CERT_MANAGER_CRDS']}/cert-manager.io_{kind}.yaml" for kind in ("certificates", "issuers")]
-    run("kubectl", "apply", "--server-side", *files)
-    run("kubectl", "wait", "--for=condition=Established", *files)
+    for kind in ("Certificate", "Issuer"):
+        file = f"--filename={os.environ['CERT_MANAGER_CRDS']}/cert-manager.io_{kind.lower()}s.yaml"
+        run("kubectl", "apply", "--server-side", file)
+        # Until its names are accepted, a definition has no list of conditions, and kubectl fails instead of waiting for one.
+        run("kubectl", "wait", f"--for=jsonpath={{.status.acceptedNames.kind}}={kind}", file)
+        run("kubectl", "wait", "--for=condition=Established", file)
     issued: set[str] = set()
 
     def issue_missing() -> None:
