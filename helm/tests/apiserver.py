@@ -30,7 +30,8 @@ ENVIRONMENTS = sorted((ROOT / "helm/tests/environments").glob("*.yaml"))
 BUCKET = {"storage": {"backend": "s3", "s3": {"bucketName": "profiles"}}, "externalEtcd": {"endpoints": ["etcd:2379"]}}
 FOREIGN = [("monitoring.coreos.com", "v1", "ServiceMonitor"), ("monitoring.coreos.com", "v1", "PodMonitor"),
            ("monitoring.coreos.com", "v1", "PrometheusRule"), ("gateway.networking.k8s.io", "v1", "HTTPRoute"),
-           ("gateway.networking.k8s.io", "v1", "GRPCRoute"), ("cert-manager.io", "v1", "Issuer"), ("cert-manager.io", "v1", "Certificate")]
+           ("gateway.networking.k8s.io", "v1", "GRPCRoute"), ("cert-manager.io", "v1", "Issuer"), ("cert-manager.io", "v1", "Certificate"),
+           ("keda.sh", "v1alpha1", "ScaledObject")]
 ALL_ON = {
     "ingress": {"enabled": True, "hosts": ["flame.example"]},
     "route": {"enabled": True, "parentRefs": [{"name": "gateway"}], "hostnames": ["flame.example"]},
