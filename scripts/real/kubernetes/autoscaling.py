@@ -1,6 +1,7 @@
 """Kubernetes' autoscaler takes the ingesters from 2 to 5 and back, while a ledger checks that each acknowledged profile is stored once.
 
 The load and the CPU use are real. The metrics server is a stand-in (resource_metrics.py), and the autoscaler waits seconds instead of minutes.
+It needs idle cores: beside other work, pods get CPU in proportion to their small requests, and stay below the target.
 """
 import concurrent.futures
 import contextlib
