@@ -137,6 +137,7 @@ test_fetched() {
   helm_and_kubectl
   command -v ip >/dev/null || ! command -v apt-get >/dev/null || apt_install iproute2
   chromium
+  shells
   # A real proxy before the server. Only the program: its package would start a service.
   local bin="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}"
   if ! "$bin/nginx" -v 2>/dev/null && ! command -v nginx >/dev/null && command -v apt-get >/dev/null; then
@@ -204,6 +205,11 @@ chromium() {
     && ! [ -x /usr/bin/google-chrome ]; then
     (apt_install chromium-headless-shell) || (apt_install chromium) || say "could not get Chromium: the page's test in a browser will skip, saying so"
   fi
+}
+# For the tests of completion. They are installed and not only unpacked, because they load functions from the system's folders.
+shells() {
+  if command -v fish >/dev/null && command -v zsh >/dev/null; then return; fi
+  (apt_install fish zsh) || say "could not get fish and zsh: their tests will skip, saying so"
 }
 # What all browser tests of scripts/real need.
 playwright() {

@@ -10,17 +10,19 @@ use crate::skips::{MissingTestPrerequisite, report_skipped_test};
 
 /// The programs that `scripts/lib/install-tools.sh test` installs. Each is paired with the installer that the script needs for it, such as
 /// `apt-get` or `go`.
-const INSTALLED_PROGRAMS: [(&str, &str); 10] = [
+const INSTALLED_PROGRAMS: [(&str, &str); 12] = [
     ("curl", "apt-get"),
     ("dwz", "apt-get"),
     ("etcd", "apt-get"),
     ("etcdctl", "apt-get"),
+    ("fish", "apt-get"),
     ("grpcurl", "go"),
     ("nginx", "apt-get"),
     ("prometheus", "apt-get"),
     ("promtool", "apt-get"),
     ("python3", "apt-get"),
     ("versitygw", "go"),
+    ("zsh", "apt-get"),
 ];
 
 /// Finds a Python that can import `module`, or reports a skip. `scripts/lib/install-tools.sh test` must install that module.

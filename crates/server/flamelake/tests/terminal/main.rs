@@ -2,6 +2,7 @@
 
 mod tasks;
 mod output;
+mod completions;
 mod snapshots;
 mod readings;
 mod person;

@@ -1,10 +1,7 @@
-//! Tests the commands in pipes, with empty results, with wrong usage, and in shell completion.
+//! Tests the commands in pipes, with empty results, and with wrong usage.
 
 use super::person::{Person, Terminal};
 use super::{Server, push};
-
-/// How often a person presses Tab. A completion waits only a second for the server, which a busy machine can exceed.
-const TAB_PRESSES_MAX: usize = 30;
 
 #[test]
 fn readers_and_scripts_get_what_they_expect() {
@@ -55,51 +52,5 @@ fn readers_and_scripts_get_what_they_expect() {
     let pictures: Vec<&str> = drawn.split("\x1b[H\x1b[J").skip(1).collect();
     assert!(code == Some(0) && pictures.len() == 2, "{drawn:?}");
     assert!(pictures.iter().all(|picture| picture.lines().count() < 10), "{drawn:?}");
-    server.stop();
-}
-
-#[test]
-fn shells_complete_what_the_server_has() {
-    let folder = tempfile::tempdir().unwrap();
-    let server = Server::start(&folder.path().join("data"));
-    let Some(person) = Person::new("shells_complete_what_the_server_has", folder.path(), &server.url) else { return };
-    push(&server, "shop", "cpu", "main 3\n");
-    push(&server, "shipping", "inuse_space", "main 3\n");
-    // A shell would run this name, so it must not be offered.
-    push(&server, "s$(touch evil)", "cpu", "main 3\n");
-    let assert_completes = |script: &str, expected: &str| {
-        let mut answers = (0..TAB_PRESSES_MAX).map(|_| person.pipes(script, &[]));
-        let (_, text, said) = answers.find(|(_, text, _)| !text.trim().is_empty()).unwrap_or_default();
-        assert_eq!(text, expected, "{script}: {said}");
-    };
-    let bash = |line: &str| {
-        format!(
-            "source <(flamelake completions bash); COMP_WORDBREAKS='=:'; COMP_LINE={line:?}; COMP_POINT=${{#COMP_LINE}}; _flamelake flamelake; printf '%s\\n' \
-             \"${{COMPREPLY[@]}}\""
-        )
-    };
-    for (line, found) in [
-        ("flamelake flamegraph s", "shipping\nshop\nservice_name=\n"),
-        ("flamelake top service_name=sho", "shop\n"),
-        ("flamelake top -t mem", "memory:inuse_space\n"),
-        ("flamelake query fl", "flamegraph\n"),
-        ("flamelake top shop --fr", "--from\n"),
-    ] {
-        assert_completes(&bash(line), found);
-    }
-    for (shell, typed) in [
-        ("fish", "flamelake completions fish | source; complete -C 'flamelake flamegraph s'"),
-        ("zsh", "autoload -U compinit; compinit -u; source <(flamelake completions zsh); whence -w _flamelake"),
-    ] {
-        let Some(program) = flamelake_testkit::tools::find_program_or_skip_test(
-            "shells_complete_what_the_server_has",
-            shell,
-            &["--version"],
-        ) else {
-            continue;
-        };
-        let found = if shell == "fish" { "service_name=\nshipping\nshop\n" } else { "_flamelake: function\n" };
-        assert_completes(&format!("{} -c {typed:?}", program.display()), found);
-    }
     server.stop();
 }
